@@ -1,6 +1,6 @@
 /** @file The bucket list. Buckets that are not listed can be opened by name. */
 
-import { call, me, s3 } from "../lib/api.js";
+import { call, me, s3, url } from "../lib/api.js";
 import { column, el, replace } from "../lib/dom.js";
 import { count, exact, moment, size } from "../lib/format.js";
 import { icon } from "../lib/icons.js";
@@ -32,7 +32,12 @@ export async function buckets() {
   const make = el("button", { type: "button", class: "primary", onclick: () => create(() => buckets()) }, icon("plus"), "New bucket");
   page("buckets", "Buckets", el("div", { class: "head" }, el("h1", {}, "Buckets"), make), el("form", { class: "tools", onsubmit: open }, find), table);
   try {
-    all = await call("GET", "buckets");
+    for (let after = /** @type {string | null} */ (""); after !== null;) {
+      const listed = /** @type {{buckets: Bucket[], next: string | null} | Bucket[]} */ (await call("GET", url("buckets", { after })));
+      // During an upgrade, an older gateway may respond with the whole list.
+      all = Array.isArray(listed) ? listed : all.concat(listed.buckets);
+      after = Array.isArray(listed) ? null : listed.next;
+    }
     draw();
   } catch (error) {
     replace(table, trouble(error));

@@ -15,6 +15,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
+use super::listing::BucketListing;
 use crate::cluster::status::ClusterStatus;
 use crate::config::ClientConfig;
 use crate::tls::{self, Dialer, Sources, TlsError, TlsNet};
@@ -92,6 +93,24 @@ impl AdminClient {
     pub async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, ClientError> {
         let reply = self.call(Method::GET, path, Bytes::new()).await?;
         serde_json::from_slice(&reply).map_err(|_| self.unexpected_response())
+    }
+
+    /// Reads all pages of a [`BucketListing`]. Release 0.2.0 responds with the whole list instead.
+    pub async fn get_pages<T: DeserializeOwned>(&self, path: &str) -> Result<T, ClientError> {
+        let separator = if path.contains('?') { '&' } else { '?' };
+        let mut all = Vec::new();
+        let mut next = Some(String::new());
+        while let Some(after) = next.take() {
+            // A bucket's name needs no escaping.
+            match self.get::<BucketListing<serde_json::Value>>(&format!("{path}{separator}after={after}")).await? {
+                BucketListing::Whole(whole) => all = whole,
+                BucketListing::Page { buckets, next: following } => {
+                    all.extend(buckets);
+                    next = following;
+                }
+            }
+        }
+        serde_json::from_value(serde_json::Value::Array(all)).map_err(|_| self.unexpected_response())
     }
 
     /// Posts `body` to `path` and parses the response.

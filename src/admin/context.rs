@@ -13,7 +13,7 @@ use holdfast_gateway_store::remote::RemoteShared;
 use holdfast_gateway_sync::replication::Replicator;
 use holdfast_logging::AuditLog;
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::bucket_query::{BucketDetail, BucketFilter};
+use holdfast_wire::bucket_query::{BucketDetail, BucketFilter, BucketPage, BucketQuery};
 use holdfast_wire::configuration::BucketChange;
 use holdfast_wire::encryption::secrets::Seal;
 use holdfast_wire::handshake::ClusterSecret;
@@ -117,6 +117,19 @@ impl Admin {
         self.cluster.require_quorum(GroupId::ROOT)?;
         let selected = self.cluster.router().select_buckets(filter, detail).await;
         Ok(selected.map_err(|error| OperationError::Unanswered(error.to_string()))?)
+    }
+
+    /// The page of [`select_buckets`](Self::select_buckets) that follows the name `after`.
+    pub async fn bucket_page(
+        &self,
+        filter: BucketFilter,
+        detail: BucketDetail,
+        after: Option<BucketName>,
+    ) -> Result<BucketPage<Bucket>, AdminError> {
+        self.cluster.require_quorum(GroupId::ROOT)?;
+        let query = BucketQuery { after, ..BucketQuery::from(filter) };
+        let page = self.cluster.router().bucket_page(&query, &detail).await;
+        Ok(page.map_err(|error| OperationError::Unanswered(error.to_string()))?)
     }
 
     pub async fn bucket(&self, name: &str) -> Result<Bucket, AdminError> {

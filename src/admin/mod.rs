@@ -7,6 +7,7 @@ pub mod client;
 mod context;
 mod error;
 mod identities;
+pub mod listing;
 pub mod openapi;
 mod revocations;
 pub mod route;

@@ -156,6 +156,12 @@ impl Cluster {
         self.router.usages(READ_TIMEOUT).await.map_err(|(group, error)| OperationError::of(group, error))
     }
 
+    /// Like [`usages`](Self::usages), at the cost of only these buckets.
+    pub async fn usages_of(&self, buckets: &[BucketId]) -> Result<BTreeMap<BucketId, Usage>, OperationError> {
+        self.known_view()?;
+        self.router.usages_of(buckets, READ_TIMEOUT).await.map_err(|(group, error)| OperationError::of(group, error))
+    }
+
     /// Writes a key in the same way as a gateway.
     pub async fn write(&self, bucket: &Bucket, key: &ObjectKey, write: &Write) -> Result<WriteOutcome, OperationError> {
         let deadline = Instant::now() + WRITE_TIMEOUT;

@@ -135,7 +135,7 @@ impl Worker for RemoteSampler {
         if failing.is_empty() {
             return Next::Interval;
         }
-        match cluster.router.select_buckets(BucketFilter::Related, BucketDetail::BARE).await {
+        match cluster.router.select_buckets(BucketFilter::RelatedBeyondSite, BucketDetail::BARE).await {
             Ok(buckets) => {
                 for at in buckets.iter().filter_map(RemoteBucket::needed_by) {
                     failing.remove(&at.remote);

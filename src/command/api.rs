@@ -52,6 +52,11 @@ impl ApiConnection {
         self.output.print(&self.client.get(path).await?, text)
     }
 
+    /// Like [`show_as`](Self::show_as), for a list of buckets that comes in pages.
+    pub async fn show_pages(&self, path: &str, text: impl Fn(&Value) -> String) -> CommandResult {
+        self.output.print(&self.client.get_pages::<Value>(path).await?, text)
+    }
+
     /// Sends `body`, and prints the response as a table or as JSON.
     pub async fn submit(&self, method: Method, path: &str, body: &impl Serialize) -> CommandResult {
         self.submit_policy(method, path, body, None).await

@@ -217,7 +217,8 @@ impl ConsoleInner {
             (&Method::POST, "keys") => own(self.create_own_key(&call, &session, parse(&body)?).await?),
             (&Method::DELETE, "keys") => own(self.revoke_own_key(&call, &session, parse(&body)?).await?),
             (&Method::GET, "buckets") => {
-                own(buckets::list(&self.api, &self.rights, call.to_requester(&session.who)).await?)
+                let ask = RouteRequest::new(Vec::new(), parts.uri.query().unwrap_or_default().to_owned(), Bytes::new());
+                own(buckets::list(&self.api, &self.rights, call.to_requester(&session.who), &ask).await?)
             }
             (&Method::GET, "activity") => {
                 let ask = RouteRequest::new(Vec::new(), parts.uri.query().unwrap_or_default().to_owned(), Bytes::new());

@@ -38,6 +38,8 @@ pub enum BucketFilter {
     Having(Document),
     /// Those that were created at or after this time, in Unix milliseconds.
     CreatedSince(u64),
+    /// Like `Related`, without those that are [only members](Relations::is_only_member) of a pair of sites.
+    RelatedBeyondSite,
 }
 
 /// How much of each record is returned.
@@ -80,10 +82,12 @@ impl BucketQuery {
     }
 
     pub fn selects(&self, bucket: &Bucket) -> bool {
+        let relations = &*bucket.configuration.relations;
         let passes = match &self.filter {
             BucketFilter::All => true,
             BucketFilter::Named(names) => names.contains(&bucket.name),
-            BucketFilter::Related => *bucket.configuration.relations != Relations::default(),
+            BucketFilter::Related => *relations != Relations::default(),
+            BucketFilter::RelatedBeyondSite => *relations != Relations::default() && !relations.is_only_member(),
             BucketFilter::Having(kind) => bucket.document(*kind).is_some(),
             BucketFilter::CreatedSince(time_ms) => bucket.created_ms >= *time_ms,
         };
@@ -112,6 +116,13 @@ impl BucketQuery {
             last = Some(bucket.name.clone());
         }
         BucketPage { buckets, next: None }
+    }
+}
+
+impl<T> BucketPage<T> {
+    /// The same page with other records.
+    pub fn with<U>(self, buckets: Vec<U>) -> BucketPage<U> {
+        BucketPage { buckets, next: self.next }
     }
 }
 

@@ -12,7 +12,7 @@ use crate::feed::FeedSettings;
 use crate::history::HistoryWindow;
 use crate::migration::MigrationOrigin;
 use crate::remote::RemoteBucket;
-use crate::replication::{Era, ReplicationLink};
+use crate::replication::{Era, READER, ReplicationLink};
 use crate::site::{SiteMember, TermStamp};
 
 /// The default is that of a local bucket without a feed that was never migrated or paired.
@@ -49,6 +49,18 @@ impl Relations {
             history: take(documents, Document::History, HistoryWindow::decode)?,
             term: take(documents, Document::Term, TermStamp::decode)?,
         })
+    }
+
+    /// Whether the bucket is a member of a pair of sites, and its feed serves nothing else.
+    pub fn feeds_only_site(&self) -> bool {
+        let has_no_other_use =
+            |feed: &FeedSettings| feed.keep_ms.is_none() && feed.readers.keys().all(|name| name == READER);
+        self.site.is_some_and(|member| !member.detached) && self.feed.as_ref().is_none_or(has_no_other_use)
+    }
+
+    /// Whether the bucket has no relation but those of every member of a pair of sites.
+    pub fn is_only_member(&self) -> bool {
+        self.feeds_only_site() && self.remote.is_none() && self.origin.is_none() && self.history.is_none()
     }
 
     /// The documents as which they are stored.
@@ -108,6 +120,27 @@ mod tests {
         assert_eq!(configuration.relations.era, Some(Era(3)));
         assert_eq!(configuration.relations.link.as_ref().unwrap().key, "a key=b");
         assert_eq!(postcard::to_stdvec(&configuration).unwrap(), bytes);
+    }
+
+    #[test]
+    fn a_member_with_events_or_a_copy_that_is_detached_has_relations_of_its_own() {
+        let is_only_member = |feed: &str, detached: bool| {
+            let member = format!("origin=0000000000000000000000000000000a/7 offset=0 detached={detached}");
+            let relations = Relations {
+                feed: FeedSettings::decode(feed),
+                site: SiteMember::decode(&member),
+                ..Relations::default()
+            };
+            assert!(relations.feed.is_some() && relations.site.is_some());
+            relations.is_only_member()
+        };
+
+        let replicating = format!("reader={READER}");
+        assert!(is_only_member(&replicating, false));
+        assert!(!is_only_member(&replicating, true));
+        assert!(!is_only_member("reader=thumbs", false));
+        assert!(!is_only_member("keep=7", false));
+        assert!(!Relations::default().is_only_member());
     }
 
     #[test]

@@ -113,6 +113,23 @@ impl Router {
         Ok(sums)
     }
 
+    /// Like [`usages`](Self::usages), at the cost of only these buckets. The result may have others too.
+    pub async fn usages_of(
+        &self,
+        buckets: &[BucketId],
+        within: Duration,
+    ) -> Result<BTreeMap<BucketId, Usage>, (GroupId, CallError)> {
+        if !reads_pages(&self.core.view()) {
+            return self.usages(within).await;
+        }
+
+        let mut sums = BTreeMap::new();
+        for batch in buckets.chunks(NAMES_MAX) {
+            add_usages(&mut sums, &self.usage_lists(&Read::UsageOf(batch.to_vec()), within).await?, None);
+        }
+        Ok(sums)
+    }
+
     async fn usage_lists(&self, read: &Read, within: Duration) -> Result<Vec<Vec<BucketUsage>>, (GroupId, CallError)> {
         let mut lists = Vec::new();
         for response in self.every_shard(read, within).await? {

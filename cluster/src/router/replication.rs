@@ -40,6 +40,22 @@ impl Router {
         Ok(records)
     }
 
+    /// Like [`replications`](Self::replications), at the cost of only these buckets. The result may have others too.
+    pub async fn replications_of(&self, buckets: &[BucketId]) -> Result<Vec<ReplicationProgress>, RouteError> {
+        match buckets {
+            [] => return Ok(Vec::new()),
+            [only] => return self.ask_for_progress(ProgressSelection::Of(*only)).await,
+            _ if !reads_pages(&self.core.view()) => return self.ask_for_progress(ProgressSelection::All).await,
+            _ => {}
+        }
+
+        let mut records = Vec::new();
+        for batch in buckets.chunks(ProgressSelection::PAGE) {
+            records.extend(self.ask_for_progress(ProgressSelection::Among(batch.to_vec())).await?);
+        }
+        Ok(records)
+    }
+
     async fn ask_for_progress(&self, selection: ProgressSelection) -> Result<Vec<ReplicationProgress>, RouteError> {
         match self.core.ask_root(RootRequest::Replications(selection), self.core.deadline()).await? {
             Response::Replications(records) => Ok(records),

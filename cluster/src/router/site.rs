@@ -1,9 +1,11 @@
 //! Reads and changes the root group's record of a pair of sites. Reads are always strong.
 
+use std::collections::BTreeSet;
+
 use holdfast_wire::format::SITE_CHANGES_FORMAT;
-use holdfast_wire::id::GroupId;
+use holdfast_wire::id::{BucketId, GroupId};
 use holdfast_wire::request::{Response, RootRequest, TrailingField};
-use holdfast_wire::site::{SiteChange, SiteLink, SiteProgress, SiteQuery, SiteReading, SiteSettings};
+use holdfast_wire::site::{OVERVIEW_BUCKETS, SiteChange, SiteLink, SiteProgress, SiteQuery, SiteReading, SiteSettings};
 
 use super::identities::unexpected_response;
 use super::{RouteError, Router};
@@ -53,6 +55,33 @@ impl Router {
         let deadline = self.core.deadline();
         let read = self.identity_copy().read_site(&query, |request| self.core.ask_root(request, deadline));
         Box::pin(read).await?.ok_or_else(unexpected_response)
+    }
+
+    /// All pages of [`SiteQuery::Overview`], with the buckets by name. The log index is that of the first page, which no
+    /// bucket precedes, and the rest is that of the last, which no bucket follows.
+    pub async fn site_overview(
+        &self,
+        also: &BTreeSet<BucketId>,
+        after_index: u64,
+        samples: u32,
+    ) -> Result<SiteReading, RouteError> {
+        let query = |first: BucketId| {
+            let also = also.range(first..).take(OVERVIEW_BUCKETS + 1).copied().collect();
+            SiteQuery::Overview { first, also, after_index, samples }
+        };
+
+        let mut merged = self.read_site(query(BucketId(0))).await?;
+        while let Some(first) = merged.next {
+            let page = self.read_site(query(first)).await?;
+            let mut earlier = std::mem::replace(&mut merged, page);
+            earlier.settings.buckets.append(&mut merged.settings.buckets);
+            earlier.replications.append(&mut merged.replications);
+            merged.settings.buckets = earlier.settings.buckets;
+            merged.replications = earlier.replications;
+            merged.index = earlier.index;
+        }
+        merged.settings.buckets.sort_by(|one, other| one.name.cmp(&other.name));
+        Ok(merged)
     }
 
     /// `None` until the cluster has format 5.

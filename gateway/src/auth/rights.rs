@@ -6,6 +6,7 @@ use holdfast_cluster::router::{RouteError, Router};
 use holdfast_gateway_iam::policy::keys::ActionKey;
 use holdfast_gateway_iam::policy::{AccessQuery, Decision, PolicySet, evaluate};
 use holdfast_wire::bucket::Bucket;
+use holdfast_wire::bucket_query::{BucketPage, BucketQuery};
 use http::HeaderMap;
 
 use super::access::withholds_names;
@@ -86,9 +87,15 @@ impl Rights {
             }
     }
 
-    /// The buckets in which the caller might list something. Their records have only the documents about access.
-    pub async fn candidate_buckets(&self, asker: Requester<'_>, router: &Router) -> Result<Vec<Bucket>, RouteError> {
-        self.authorizer.candidate_buckets(router, &self.context(asker)).await
+    /// One page of the buckets in which the caller might list something. Their records have only the documents about
+    /// access.
+    pub async fn candidate_buckets(
+        &self,
+        asker: Requester<'_>,
+        router: &Router,
+        query: &BucketQuery,
+    ) -> Result<BucketPage<Bucket>, RouteError> {
+        self.authorizer.candidate_buckets(router, &self.context(asker), query).await
     }
 
     /// Whether the caller may list the bucket, or a prefix in it.

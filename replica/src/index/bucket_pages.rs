@@ -26,4 +26,11 @@ impl Index {
         let rows = state.resident.usage.range(first..).take(limit);
         rows.map(|(bucket, usage)| BucketUsage { bucket: *bucket, usage: *usage }).collect()
     }
+
+    /// The usage of those `buckets` that have any in this shard.
+    pub fn usages_of(&self, buckets: &[BucketId]) -> Vec<BucketUsage> {
+        let state = self.0.state.read();
+        let rows = buckets.iter().filter_map(|bucket| state.resident.usage.get_key_value(bucket));
+        rows.map(|(bucket, usage)| BucketUsage { bucket: *bucket, usage: *usage }).collect()
+    }
 }

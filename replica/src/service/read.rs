@@ -97,7 +97,7 @@ fn bucket_of(read: &Read) -> Option<BucketId> {
         Read::Deleted(list) => Some(list.bucket),
         Read::History(query) => query.bucket(),
         Read::Usage { bucket } | Read::Census { bucket } => *bucket,
-        Read::UsagePage { .. } => None,
+        Read::UsagePage { .. } | Read::UsageOf(_) => None,
     }
 }
 
@@ -201,6 +201,11 @@ async fn answer(handler: &Handler, group: &Arc<RaftGroup>, read: Read, asked: Op
         }
         Read::UsagePage { first } => {
             let usages = index.usage_page(first, PAGE_BUCKETS);
+            fits(index.range())?;
+            done(Response::Usage(usages))
+        }
+        Read::UsageOf(buckets) => {
+            let usages = index.usages_of(&buckets);
             fits(index.range())?;
             done(Response::Usage(usages))
         }

@@ -175,7 +175,7 @@ impl Run for BucketCommand {
     fn run(self, _: &Program) -> CommandResult {
         let path = |name: &str, rest: &str| format!("/v1/buckets/{}{rest}", encode(name));
         self.api.run(async |api| match self.action {
-            BucketAction::List => api.show_as("/v1/buckets", buckets).await,
+            BucketAction::List => api.show_pages("/v1/buckets", buckets).await,
             BucketAction::Show { name } => api.show(Method::GET, &path(&name, "")).await,
             BucketAction::Create { name, owner, on, existing, standby_of, key, placement } => {
                 let request = BucketSpec { owner, on, existing, standby_of, standby_key: key, placement };
@@ -196,7 +196,7 @@ impl Run for BucketCommand {
             BucketAction::Usage { name: Some(name), .. } if !name.is_empty() => {
                 api.show(Method::GET, &path(&name, "/usage")).await
             }
-            BucketAction::Usage { .. } => api.show(Method::GET, "/v1/usage").await,
+            BucketAction::Usage { .. } => api.show_pages("/v1/usage", output::plain).await,
             BucketAction::Quota { name, bytes, objects } => {
                 let request = QuotaSpec { bytes: bytes.map(Value::String), objects: objects.map(Value::String) };
                 api.submit(Method::PUT, &path(&name, "/quota"), &request).await

@@ -13,7 +13,7 @@ pub mod standby;
 use holdfast_gateway_iam::ownership::Ownership;
 use holdfast_wire::acl::Acl;
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::bucket_query::{BucketDetail, BucketFilter};
+use holdfast_wire::bucket_query::{BucketDetail, BucketFilter, BucketPage};
 use holdfast_wire::configuration::{Document, Versioning};
 use holdfast_wire::history::HistoryWindow;
 use holdfast_wire::id::{BucketName, RequestId};
@@ -102,9 +102,10 @@ pub struct BucketView {
     pub history_days: Option<u32>,
 }
 
-async fn list(admin: &Admin) -> Result<Vec<BucketView>, AdminError> {
-    let buckets = admin.select_buckets(BucketFilter::All, BucketDetail::Only(vec![Document::Policy])).await?;
-    Ok(buckets.iter().map(view).collect())
+async fn list(admin: &Admin, after: Option<BucketName>) -> Result<BucketPage<BucketView>, AdminError> {
+    let page = admin.bucket_page(BucketFilter::All, BucketDetail::Only(vec![Document::Policy]), after).await?;
+    let views = page.buckets.iter().map(view).collect();
+    Ok(page.with(views))
 }
 
 pub fn view(bucket: &Bucket) -> BucketView {

@@ -1,8 +1,9 @@
 //! The usage and the quotas of buckets.
 
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::bucket_query::{BucketDetail, BucketFilter};
+use holdfast_wire::bucket_query::{BucketDetail, BucketFilter, BucketPage};
 use holdfast_wire::configuration::BucketChange;
+use holdfast_wire::id::{BucketId, BucketName};
 use holdfast_wire::request::{Read, Response};
 use holdfast_wire::usage::{Quota, Usage};
 use schemars::JsonSchema;
@@ -118,6 +119,20 @@ pub async fn usage(admin: &Admin, name: Option<&str>) -> Result<Vec<UsageView>, 
         sum = held.iter().fold(sum, |sum, one| sum.plus(one.usage));
     }
     Ok(vec![usage_view(&bucket, sum)])
+}
+
+/// The page of all buckets' [`usage`] that follows the name `after`.
+pub async fn usage_page(admin: &Admin, after: Option<BucketName>) -> Result<BucketPage<UsageView>, AdminError> {
+    let page = admin.bucket_page(BucketFilter::All, BucketDetail::BARE, after).await?;
+    let views = usage_of(admin, &page.buckets).await?;
+    Ok(page.with(views))
+}
+
+/// Like [`usage`], for these buckets and in their order.
+pub async fn usage_of(admin: &Admin, buckets: &[Bucket]) -> Result<Vec<UsageView>, AdminError> {
+    let ids: Vec<BucketId> = buckets.iter().map(|bucket| bucket.id).collect();
+    let sums = admin.cluster.usages_of(&ids).await?;
+    Ok(buckets.iter().map(|bucket| usage_view(bucket, sums.get(&bucket.id).copied().unwrap_or_default())).collect())
 }
 
 /// Updates a bucket's quota. Returns the new quota.

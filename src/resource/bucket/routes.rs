@@ -11,6 +11,7 @@ use super::grant::{GrantRequest, PublishRequest};
 use super::owner::{self, OwnerSpec};
 use super::quota::QuotaSpec;
 use super::{BucketCreation, BucketSpec, changes, grant, policy, quota, standby};
+use crate::admin::listing::{AFTER, bucket_listing};
 use crate::admin::route::{Right, Route, RouteRequest, RouteSpec};
 use crate::admin::{Admin, AdminError, InvalidInput};
 use crate::resource::policy::{PolicySpec, PolicyView, document};
@@ -18,7 +19,8 @@ use crate::resource::policy::{PolicySpec, PolicyView, document};
 pub fn routes() -> Vec<Route> {
     vec![
         RouteSpec::new(Method::GET, "/v1/buckets", "bucket list", "List all buckets")
-            .json(|admin, _| async move { super::list(&admin).await }),
+            .query(&[AFTER])
+            .json(|admin, request| async move { bucket_listing(&request, |after| super::list(&admin, after)).await }),
         RouteSpec::new(Method::GET, "/v1/buckets/{name}", "bucket show", "Get a bucket")
             .json(|admin, request| async move { Ok(super::view(&admin.bucket(request.parameter(0)).await?)) }),
         RouteSpec::new(
@@ -59,8 +61,9 @@ pub fn routes() -> Vec<Route> {
         RouteSpec::new(Method::PUT, "/v1/buckets/{name}/changes", "bucket changes", "Set the retention of changes")
             .body::<ChangesSpec>()
             .json(|admin, request| async move { changes::set(&admin, request.parameter(0), &request.body()?).await }),
-        RouteSpec::new(Method::GET, "/v1/usage", "bucket usage", "Get the usage of all buckets")
-            .json(|admin, _| async move { quota::usage(&admin, None).await }),
+        RouteSpec::new(Method::GET, "/v1/usage", "bucket usage", "Get the usage of all buckets").query(&[AFTER]).json(
+            |admin, request| async move { bucket_listing(&request, |after| quota::usage_page(&admin, after)).await },
+        ),
         RouteSpec::new(Method::GET, "/v1/buckets/{name}/usage", "bucket usage", "Get the usage of a bucket")
             .right(Right::Bucket(&["s3:ListBucket"]))
             .json(|admin, request| async move { quota::usage(&admin, Some(request.parameter(0))).await }),

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use holdfast_gateway_sync::site::SiteOverview;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::feed::FeedSettings;
 use holdfast_wire::replication::{READER, ReplicationLink};
-use holdfast_wire::site::SiteMember;
+use holdfast_wire::site::NAMED_MEMBERS_MAX;
 use tokio::time::timeout;
 
 use super::workers::duration;
@@ -23,6 +24,7 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Adds the feeds and the replication of `buckets`, with their problems, and the warnings about targets to the status.
+/// If the status has a site, the members that need attention are added to `buckets`.
 pub async fn add_to(status: &mut ClusterStatus, admin: &Admin, buckets: &[Bucket]) {
     let ((), warnings) = tokio::join!(add_feeds(status, admin, buckets), target_warnings(admin));
     // They concern the settings of another system, so they leave the health as it is.
@@ -38,11 +40,12 @@ async fn target_warnings(admin: &Admin) -> Vec<String> {
 async fn add_feeds(status: &mut ClusterStatus, admin: &Admin, buckets: &[Bucket]) {
     let settings: Vec<_> = buckets.iter().filter_map(FeedSettings::of).collect();
     let links: Vec<_> = buckets.iter().filter_map(ReplicationLink::of).collect();
-    if settings.is_empty() && links.is_empty() {
+    let partner = status.site.as_ref().filter(|site| site.paired_buckets > 0).map(|site| site.partner.clone());
+    if settings.is_empty() && links.is_empty() && status.site.is_none() {
         return;
     }
     let targets = settings.into_iter().flat_map(|feed| feed.readers.into_keys()).filter(|name| name != READER);
-    let stores: BTreeSet<_> = links.into_iter().map(|link| link.other.remote).collect();
+    let stores: BTreeSet<_> = links.into_iter().map(|link| link.other.remote).chain(partner).collect();
     let remotes = targets.chain(stores.iter().cloned()).collect();
     let ((), unusable) = tokio::join!(add_reports(status, admin, buckets), without_secret(admin, remotes));
     for name in &unusable {
@@ -53,35 +56,33 @@ async fn add_feeds(status: &mut ClusterStatus, admin: &Admin, buckets: &[Bucket]
     }
 }
 
-fn only_replicates_with_site(bucket: &Bucket) -> bool {
-    let has_no_other_use =
-        |feed: FeedSettings| feed.keep_ms.is_none() && feed.readers.keys().all(|name| name == READER);
-    SiteMember::of(bucket).is_some() && FeedSettings::of(bucket).is_none_or(has_no_other_use)
-}
-
 /// Asks every shard once for both the feeds and the replication, unless the cluster is one of two sites.
 async fn add_reports(status: &mut ClusterStatus, admin: &Admin, buckets: &[Bucket]) {
     let router = admin.cluster.router();
-    let has_members = buckets.iter().any(|bucket| SiteMember::of(bucket).is_some());
-    let progress = if has_members {
+    let is_paired = status.site.is_some();
+    let progress = if is_paired {
         None
     } else {
         timeout(PROGRESS_TIMEOUT, replication::progress_of(router, buckets)).await.ok().and_then(Result::ok)
     };
     let asked_ms = admin.seams.clock.unix_millis();
-    let of_site = async {
-        if !has_members {
-            return None;
-        }
-        let read = replication::observe_site(router, &*admin.seams.clock, TIMEOUT);
-        timeout(PROGRESS_TIMEOUT + 2 * TIMEOUT, read).await.ok()?.ok()?
+    let site = if is_paired {
+        let read = Box::pin(SiteOverview::read(router, NAMED_MEMBERS_MAX as u32, TIMEOUT));
+        timeout(PROGRESS_TIMEOUT + 2 * TIMEOUT, read).await.ok().and_then(Result::ok).flatten()
+    } else {
+        None
     };
-    let (reports, of_site) = tokio::join!(FeedReports::read(router, buckets, TIMEOUT), of_site);
+
+    let mut asked: Vec<Bucket> = buckets.iter().chain(site.iter().flat_map(|site| &site.buckets)).cloned().collect();
+    asked.sort_by(|one, other| one.name.cmp(&other.name));
+    asked.dedup_by_key(|bucket| bucket.id);
+    let reports = FeedReports::read(router, &asked, TIMEOUT).await;
+    let of_site = site.map(|site| replication::worst(&site, asked_ms));
     let all = of_site.or_else(|| Some(ObservedReplication::all(buckets, &progress?, &reports.shards, asked_ms)));
 
     let named: BTreeSet<_> = all.iter().flatten().map(|observed| observed.bucket.id).collect();
-    let is_shown = |bucket: &&Bucket| named.contains(&bucket.id) || !only_replicates_with_site(bucket);
-    status.feeds = reports.views(buckets.iter().filter(is_shown));
+    let is_shown = |bucket: &&Bucket| named.contains(&bucket.id) || !bucket.configuration.relations.feeds_only_site();
+    status.feeds = reports.views(asked.iter().filter(is_shown));
     status.diagnose_feeds(&reports, asked_ms);
     let Some(all) = all else {
         let text = "the state of replication is unknown, because the root group did not respond";

@@ -178,7 +178,8 @@ pub async fn status(admin: Arc<Admin>, request: RouteRequest) -> Result<ClusterS
         let sites: Vec<_> = sites.iter().map(|bucket| bucket.name.as_str()).collect();
         status.diagnose_websites(&sites, &key_reports);
         if with_feeds {
-            let buckets = admin.select_buckets(BucketFilter::Related, BucketDetail::Only(vec![Document::Replication]));
+            let buckets =
+                admin.select_buckets(BucketFilter::RelatedBeyondSite, BucketDetail::Only(vec![Document::Replication]));
             let buckets = timeout_at(deadline, buckets).await.ok()?.ok()?;
             site::add_to(&mut status, &admin).await;
             feeds::add_to(&mut status, &admin, &buckets).await;

@@ -10,6 +10,7 @@ mod start;
 use holdfast_cluster::router::RouteError;
 use holdfast_gateway_sync::replication::Replicator;
 use holdfast_gateway_sync::replication::control::ControlError;
+use holdfast_wire::bucket_query::BucketPage;
 use holdfast_wire::id::BucketName;
 use holdfast_wire::replication::SiteRole;
 use schemars::JsonSchema;
@@ -17,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::admin::{Admin, AdminError, InvalidInput};
 use crate::cluster::OperationError;
-use crate::cluster::status::replication::{ReplicationStatus, statuses};
+use crate::cluster::status::replication::{ReplicationStatus, status_page, statuses};
 use crate::resource::bucket::standby;
 
 /// All objects, in parts per million.
@@ -55,10 +56,19 @@ pub struct AllowedPartner {
     pub warning: Option<String>,
 }
 
-/// The status of one bucket or of all. Buckets that are not replicated have none.
-pub async fn status(admin: &Admin, only: Option<&str>) -> Result<Vec<ReplicationStatus>, AdminError> {
-    let name = only.map(bucket_name).transpose()?;
-    let found = statuses(admin.cluster.router(), &*admin.seams.clock, name.as_ref()).await;
+/// The status of one bucket, or of the page of all that follows the name `after`. Buckets that are not replicated have
+/// none.
+pub async fn status(
+    admin: &Admin,
+    only: Option<&str>,
+    after: Option<BucketName>,
+) -> Result<BucketPage<ReplicationStatus>, AdminError> {
+    let router = admin.cluster.router();
+    let clock = &*admin.seams.clock;
+    let found = match only.map(bucket_name).transpose()? {
+        Some(name) => statuses(router, clock, Some(&name)).await.map(|buckets| BucketPage { buckets, next: None }),
+        None => status_page(router, clock, after).await,
+    };
     found.map_err(|error| failure(only.unwrap_or_default(), error.into()))
 }
 

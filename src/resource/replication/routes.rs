@@ -9,22 +9,29 @@ use super::demotion::{self, DemoteRequest, LINES};
 use super::promotion::{self, PromoteRequest};
 use super::start::{self, StartReplicationRequest};
 use super::{AllowPartnerRequest, StopReplicationRequest, VerifyReplicationRequest};
+use crate::admin::listing::{AFTER, bucket_listing};
 use crate::admin::route::{Route, RouteSpec};
 
 pub fn routes() -> Vec<Route> {
     let post = |path, command, about| RouteSpec::new(Method::POST, path, command, about);
     vec![
         RouteSpec::new(Method::GET, "/v1/replication", "replicate status", "List the replicated buckets with their lag")
-            .query(&[("bucket", "List only this bucket")])
-            .json(|admin, request| async move { super::status(&admin, request.query("bucket").as_deref()).await }),
+            .query(&[("bucket", "List only this bucket"), AFTER])
+            .json(|admin, request| async move {
+                let only = request.query("bucket");
+                bucket_listing(&request, |after| super::status(&admin, only.as_deref(), after)).await
+            }),
         RouteSpec::new(
             Method::GET,
             "/v1/replication/candidates",
             "replicate start",
             "List the buckets whose replication is suspended",
         )
-        .query(&[("to", "List instead the buckets that may replicate to this remote, or already do")])
-        .json(|admin, request| async move { start::candidates(&admin, request.query("to").as_deref()).await }),
+        .query(&[("to", "List instead the buckets that may replicate to this remote, or already do"), AFTER])
+        .json(|admin, request| async move {
+            let to = request.query("to");
+            bucket_listing(&request, |after| start::candidates(&admin, to.as_deref(), after)).await
+        }),
         RouteSpec::new(
             Method::GET,
             "/v1/buckets/{name}/replication/overwrites",

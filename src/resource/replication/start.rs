@@ -3,7 +3,9 @@
 use holdfast_gateway_sync::replication::control::{EffectKind, ForeseenEffect};
 use holdfast_gateway_sync::replication::rules::ReplicationRules;
 use holdfast_wire::bucket::Bucket;
+use holdfast_wire::bucket_query::{BucketDetail, BucketFilter, BucketPage};
 use holdfast_wire::configuration::Document;
+use holdfast_wire::id::BucketName;
 use holdfast_wire::remote::{RemoteBucket, Remotes};
 use holdfast_wire::replication::{ReplicationLink, SiteRole};
 use schemars::JsonSchema;
@@ -103,8 +105,14 @@ pub async fn start(
 }
 
 /// The buckets that are suspended or, with `to`, may replicate to that remote.
-pub async fn candidates(admin: &Admin, to: Option<&str>) -> Result<Vec<String>, AdminError> {
-    let (buckets, remotes) = (admin.buckets().await?, remotes_including(admin, to).await?);
+pub async fn candidates(
+    admin: &Admin,
+    to: Option<&str>,
+    after: Option<BucketName>,
+) -> Result<BucketPage<String>, AdminError> {
+    let page = admin.bucket_page(BucketFilter::All, BucketDetail::BARE, after).await?;
+    let remotes = remotes_including(admin, to).await?;
+
     let is_candidate = |bucket: &&Bucket| match (ReplicationLink::of(bucket), to) {
         _ if bucket.configuration.relations.site.is_some() => false,
         (Some(link), Some(to)) => link.role.takes_writes() && link.other.remote == to,
@@ -114,7 +122,8 @@ pub async fn candidates(admin: &Admin, to: Option<&str>) -> Result<Vec<String>, 
         }
         (None, None) => false,
     };
-    Ok(buckets.iter().filter(is_candidate).map(|bucket| bucket.name.to_string()).collect())
+    let names = page.buckets.iter().filter(is_candidate).map(|bucket| bucket.name.to_string()).collect();
+    Ok(page.with(names))
 }
 
 pub async fn overwrites(

@@ -14,6 +14,8 @@ use crate::resource::bucket::quota::{self, UsageView};
 
 /// The traffic of this many slots is shown.
 const SLOTS_SUMMED: u64 = 60_000 / SLOT_MS;
+/// The most buckets that a report names. `GET /v1/usage` has the stored bytes of all.
+const BUCKETS_MAX: usize = 1000;
 const MIB: f64 = (1 << 20) as f64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -31,11 +33,13 @@ pub struct Stored {
     pub bytes: u64,
 }
 
-/// The usage of all tenants or of all buckets.
+/// The usage of all tenants, or of up to 1,000 buckets.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct UsageReport {
     /// The busiest first, and then the largest.
     pub usage: Vec<UsageRow>,
+    /// The number of buckets that would follow.
+    pub omitted_buckets: u64,
     /// The known gateways whose traffic of the last ten seconds is not included.
     pub missing_gateways: Vec<String>,
     /// Whether a majority of the root group has listed its gateways. If not, more may be missing.
@@ -107,8 +111,10 @@ pub async fn report(admin: &Admin, grouping: Grouping) -> Result<UsageReport, Ad
     let buckets = quota::usage(admin, None).await?;
     let traffic = admin.cluster.traffic(SLOTS_SUMMED).await;
 
+    let usage = rows(grouping, &buckets, &identities, &traffic.slots);
     Ok(UsageReport {
-        usage: rows(grouping, &buckets, &identities, &traffic.slots),
+        omitted_buckets: if grouping == Grouping::Bucket { (buckets.len() - usage.len()) as u64 } else { 0 },
+        usage,
         missing_gateways: traffic.missing_gateways,
         gateways_complete: traffic.gateways_complete,
     })
@@ -157,6 +163,9 @@ fn rows(grouping: Grouping, buckets: &[UsageView], identities: &Identities, slot
     }
 
     rows.sort_by_key(|row| Reverse((traffic.get(&row.name).map(RequestCounts::load), row.bytes)));
+    if grouping == Grouping::Bucket {
+        rows.truncate(BUCKETS_MAX);
+    }
     rows
 }
 
@@ -171,6 +180,10 @@ impl UsageReport {
         let columns = if grouping == Grouping::Tenant { &others[..] } else { &others[..others.len() - 1] };
         let mut text = table(first.iter().chain(columns), self.usage.iter().map(|row| row.cells(grouping)));
 
+        if self.omitted_buckets > 0 {
+            text +=
+                &format!("{} more buckets are not shown; `holdfast bucket usage` lists all.\n", self.omitted_buckets);
+        }
         if !self.missing_gateways.is_empty() {
             text += &format!("The latest traffic of these gateways is missing: {}\n", self.missing_gateways.join(", "));
         }
@@ -219,6 +232,17 @@ mod tests {
         let counts =
             TrafficCounts { tenants: named(tenant).into(), buckets: named(bucket).into(), ..Default::default() };
         TrafficSlot { number: 0, gateways: Vec::new(), counts }
+    }
+
+    #[test]
+    fn the_smallest_idle_buckets_are_left_out_and_no_tenant_counts_less() {
+        let buckets: Vec<_> = (0..2000).map(|number| bucket(&format!("b{number}"), "ann", number)).collect();
+        let slots = [slot("ann", "b0", 1, 0)];
+
+        let shown = rows(Grouping::Bucket, &buckets, &Identities::default(), &slots);
+        assert_eq!((shown.len(), shown[0].name.as_str(), shown[1].name.as_str()), (BUCKETS_MAX, "b0", "b1999"));
+        let tenants = rows(Grouping::Tenant, &buckets, &Identities::default(), &slots);
+        assert_eq!(tenants.iter().map(|row| row.buckets).sum::<u64>(), 2000);
     }
 
     #[test]

@@ -1,9 +1,10 @@
 //! Measures what a pair of sites costs with few and with many buckets: idle, for one change, and for a planned switch.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::future::try_join_all;
 use http::Method;
+use serde_json::json;
 use tokio::time::sleep;
 
 use super::{Measured, meter};
@@ -15,9 +16,15 @@ use crate::sites::{Site, Sites};
 use crate::wait;
 
 const BUCKETS: [usize; 2] = [10, 10_000];
-const IDLE: Duration = Duration::from_secs(30);
-/// The clients that create buckets.
-const CREATORS: usize = 4;
+const IDLE: Duration = Duration::from_secs(60);
+/// How often the sites switch there and back. The kernel counts CPU time in steps of 10 ms, which is coarse for one.
+const ROUND_TRIPS: u32 = 10;
+/// The pause before each measurement, in which the background work of the previous step ends.
+const SETTLE: Duration = Duration::from_secs(10);
+/// The interval at which the chart's monitors read the metrics.
+const SCRAPE_INTERVAL: Duration = Duration::from_secs(30);
+/// The clients that create buckets. Their requests share the syncs of the logs.
+const CREATORS: usize = 32;
 /// The standby may still be creating the copies of thousands of buckets.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(600);
 
@@ -37,16 +44,40 @@ pub struct MeasuredPair {
     buckets: usize,
 }
 
+/// How long and how often the operations are measured.
+#[derive(Clone, Copy, Debug)]
+pub struct PairSchedule {
+    pub settle: Duration,
+    pub idle: Duration,
+    pub round_trips: u32,
+}
+
 pub async fn table(options: &Options) -> Measured<()> {
+    let schedule = PairSchedule { settle: SETTLE, idle: IDLE, round_trips: ROUND_TRIPS };
     let mut pair = MeasuredPair::start(options.shards).await?;
-    println!("| Operation | Buckets | CPU time in ms | Log entries | Bytes between the sites |\n|---|---|---|---|---|");
+    let mut costs = Vec::new();
     for buckets in BUCKETS {
+        let began = Instant::now();
         pair.grow_to(buckets).await?;
-        for (operation, PairCost { cpu_ms, entries, bytes }) in pair.costs(IDLE).await? {
+        eprintln!("{buckets} buckets were created and paired in {:.0} s", began.elapsed().as_secs_f64());
+        costs.push(pair.costs(schedule).await?);
+    }
+
+    println!("| Operation | Buckets | CPU time in ms | Log entries | Bytes between the sites |\n|---|---|---|---|---|");
+    for ((operation, few), (_, many)) in costs[0].into_iter().zip(costs[1]) {
+        for (buckets, PairCost { cpu_ms, entries, bytes }) in BUCKETS.into_iter().zip([few, many]) {
             println!("| {operation} | {buckets} | {cpu_ms} | {entries} | {bytes} |");
         }
+        let pairs = [(many.cpu_ms, few.cpu_ms), (many.entries, few.entries), (many.bytes, few.bytes)];
+        let [cpu, entries, bytes] = pairs.map(|(many, few)| many as f64 / few.max(1) as f64);
+        println!("| {operation} | ratio | {cpu:.2} | {entries:.2} | {bytes:.2} |");
     }
-    println!("\nThe pair is idle for {} s. Each bucket has 2 KB of tags.", IDLE.as_secs());
+    println!(
+        "\nThe pair is idle for {} s, while its metrics are read every {} s. It switches there and back {ROUND_TRIPS} \
+         times. Each bucket has 2 KB of tags and no objects.",
+        IDLE.as_secs(),
+        SCRAPE_INTERVAL.as_secs()
+    );
     Ok(())
 }
 
@@ -79,34 +110,58 @@ impl MeasuredPair {
         Ok(())
     }
 
+    /// Adds policies of 5 KB each, which make the identities large enough to show among the bytes of the requests.
+    pub async fn add_policies(&self, count: usize) -> Measured<()> {
+        let east = &self.sites.east;
+        let resources = Vec::from_iter((0..10).map(|number| format!("arn:aws:s3:::bucket/{number:0500}")));
+        let policy = json!({ "Statement": { "Effect": "Allow", "Action": "s3:GetObject", "Resource": resources } });
+        std::fs::write(east.cluster.dir().join("large.json"), policy.to_string())?;
+
+        for number in 0..count {
+            east.run(&format!("policy set large-{number} large.json")).await?;
+        }
+        in_sync(east).await
+    }
+
     /// The name and the cost of each operation.
-    pub async fn costs(&self, idle: Duration) -> Measured<[(&'static str, PairCost); 3]> {
+    pub async fn costs(&self, schedule: PairSchedule) -> Measured<[(&'static str, PairCost); 3]> {
         let Sites { east, west } = &self.sites;
-        let rest = async {
-            sleep(idle).await;
-            Ok(())
-        };
         let change = async {
             checked::send(&mut east.client(), tagging(self.buckets - 1, 'b')).await?;
             in_sync(east).await
         };
         let there_and_back = async {
-            for (primary, standby) in [(east, west), (west, east)] {
-                primary.run("site demote").await?;
-                standby.run("site promote").await?;
-                in_sync(standby).await?;
+            for _ in 0..schedule.round_trips {
+                for (primary, standby) in [(east, west), (west, east)] {
+                    primary.run("site demote").await?;
+                    standby.run("site promote").await?;
+                    in_sync(standby).await?;
+                }
             }
             Ok(())
         };
         Ok([
-            ("Idle", self.measure(rest).await?),
-            ("Change one bucket", self.measure(change).await?),
-            ("Switch there and back", self.measure(there_and_back).await?),
+            ("Idle", self.measure(schedule.settle, self.rest(schedule.idle)).await?),
+            ("Change one bucket", self.measure(Duration::ZERO, change).await?),
+            ("Switch there and back", self.measure(schedule.settle, there_and_back).await?),
         ])
     }
 
-    async fn measure(&self, work: impl Future<Output = Measured<()>>) -> Measured<PairCost> {
-        // The CPU time of reading the metrics is left out.
+    /// Does nothing but read the metrics.
+    async fn rest(&self, mut left: Duration) -> Measured<()> {
+        while left >= SCRAPE_INTERVAL {
+            sleep(SCRAPE_INTERVAL).await;
+            self.entries().await?;
+            left -= SCRAPE_INTERVAL;
+        }
+        sleep(left).await;
+        Ok(())
+    }
+
+    async fn measure(&self, settle: Duration, work: impl Future<Output = Measured<()>>) -> Measured<PairCost> {
+        sleep(settle).await;
+
+        // The CPU time of these two readings of the metrics is left out.
         let entries = self.entries().await?;
         let cpu_ms = self.cpu_ms()?;
         let bytes = self.bytes();

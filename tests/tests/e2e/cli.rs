@@ -1,6 +1,7 @@
 //! The real `aws` command line against three real nodes, byte for byte. `HOLDFAST_TEST_LARGE_MIB=500` makes the five
 //! parallel copies as large as in the report.
 
+mod pages;
 mod rewind;
 
 use std::io::Write;

@@ -226,7 +226,7 @@ impl ReplicationPass {
 }
 
 /// Selects the records to read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ProgressSelection {
     All,
     Of(BucketId),
@@ -234,6 +234,8 @@ pub enum ProgressSelection {
     Due(u64),
     /// The first [`PAGE`](Self::PAGE) records from this ID on. Release 0.2.0 cannot read it.
     PageFrom(BucketId),
+    /// Those of at most [`PAGE`](Self::PAGE) buckets. Release 0.2.0 cannot read it.
+    Among(Vec<BucketId>),
 }
 
 impl ProgressSelection {

@@ -164,7 +164,7 @@ pub enum Response {
         /// The log index of the snapshot.
         index: u64,
     },
-    /// To [`Read::Usage`] and [`Read::UsagePage`].
+    /// To [`Read::Usage`], [`Read::UsagePage`] and [`Read::UsageOf`].
     Usage(Vec<BucketUsage>),
     /// To [`Read::Due`].
     Due(Box<DuePage>),

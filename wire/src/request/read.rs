@@ -110,6 +110,8 @@ pub enum Read {
     /// The shard's usage for at most [`PAGE_BUCKETS`](crate::bucket_query::PAGE_BUCKETS) buckets, by ID from `first` on.
     /// Release 0.2.0 cannot read it.
     UsagePage { first: BucketId },
+    /// The shard's usage for those of these buckets that have any. Release 0.2.0 cannot read it.
+    UsageOf(Vec<BucketId>),
 }
 
 impl Read {

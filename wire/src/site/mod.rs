@@ -43,7 +43,7 @@ pub use self::pages::{
 };
 pub use self::plan::{AdoptionPlan, Presence, SettingKind, SiteDifference};
 pub use self::progress::{MembersReport, PartnerState, RecoveryPoints, SiteProgress};
-pub use self::query::{KEY_EXAMPLES, SiteQuery, SiteReading};
+pub use self::query::{KEY_EXAMPLES, OVERVIEW_BUCKETS, SiteQuery, SiteReading};
 pub use self::scope::{CrossReference, PATTERNS_MAX, SITE_USER, SiteScope};
 pub use self::snapshot::{AccessSettings, SiteBucket, SiteSettings, SiteSnapshot};
 pub use self::term::{SiteTerm, TermHandover, TermPromotion, TermStamp};

@@ -9,6 +9,8 @@ use crate::id::{BucketId, BucketName};
 use crate::replication::{ReplicationProgress, SiteId};
 
 pub const KEY_EXAMPLES: usize = 10;
+/// The maximum number of buckets in a page of [`SiteQuery::Overview`].
+pub const OVERVIEW_BUCKETS: usize = 1024;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SiteQuery {
@@ -30,6 +32,9 @@ pub enum SiteQuery {
     /// The buckets that are not members, and the members that [`SiteProgress::recovery`] alone does not describe, with
     /// their progress. Of their documents they have only the replication rules.
     Overview {
+        /// The ID with which the page begins.
+        first: BucketId,
+        /// More members to select. A page needs only the lowest [`OVERVIEW_BUCKETS`] from `first` on, and one more.
         also: BTreeSet<BucketId>,
         /// Also selects the members whose round has begun after this root log index.
         after_index: u64,
@@ -71,4 +76,6 @@ pub struct SiteReading {
     pub staged: Option<Vec<SiteBucket>>,
     /// For [`SiteQuery::Overview`].
     pub replications: Vec<ReplicationProgress>,
+    /// For [`SiteQuery::Overview`], the `first` of the next page; `None` at the end.
+    pub next: Option<BucketId>,
 }

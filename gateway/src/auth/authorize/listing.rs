@@ -93,26 +93,21 @@ impl Authorizer {
         }
     }
 
-    /// The buckets in which the caller might list something. Their records have only the documents about access.
+    /// One page of the buckets in which the caller might list something. Their records have only the documents about
+    /// access.
     pub async fn candidate_buckets(
         &self,
         router: &Router,
         context: &CallerContext<'_>,
-    ) -> Result<Vec<Bucket>, RouteError> {
-        let mut query = BucketQuery::default();
+        query: &BucketQuery,
+    ) -> Result<BucketPage<Bucket>, RouteError> {
+        let page = self.candidates(router, context, query).await?;
         let mut buckets = Vec::new();
-        loop {
-            let page = self.candidates(router, context, &query).await?;
-            for batch in page.buckets.chunks(router.names_per_query()) {
-                let names = batch.iter().map(|summary| summary.name.clone()).collect();
-                buckets.extend(router.select_buckets(BucketFilter::Named(names), access_detail()).await?);
-            }
-
-            query.after = page.next;
-            if query.after.is_none() {
-                return Ok(buckets);
-            }
+        for batch in page.buckets.chunks(router.names_per_query()) {
+            let names = batch.iter().map(|summary| summary.name.clone()).collect();
+            buckets.extend(router.select_buckets(BucketFilter::Named(names), access_detail()).await?);
         }
+        Ok(page.with(buckets))
     }
 
     /// One page of buckets, without those that are certainly not shown to the caller.

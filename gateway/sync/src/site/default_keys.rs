@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use futures::future::{join, join_all};
 use holdfast_gateway_store::local::{RequestedEncryption, Wrapping};
 use holdfast_wire::bucket::{Bucket, BucketState};
+use holdfast_wire::bucket_query::BucketFilter;
 use holdfast_wire::configuration::Document;
 use holdfast_wire::encryption::KmsChoice;
 use holdfast_wire::replication::ReplicationLink;
@@ -48,7 +49,7 @@ impl SiteReplicator {
         let members = if self.router().has_site_changes() {
             self.router().read_site(SiteQuery::Encrypted).await?.settings.buckets
         } else {
-            self.members().await?
+            self.members(BucketFilter::Having(Document::Encryption)).await?
         };
         let users = Vec::from_iter(buckets_by_key(&members));
         for batch in users.chunks(KEYS_PER_CALL) {

@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use futures::{StreamExt, stream};
 use holdfast_wire::bucket::{Bucket, BucketState};
+use holdfast_wire::bucket_query::{BucketFilter, NAMES_MAX};
 use holdfast_wire::feed::ShardFeeds;
 use holdfast_wire::id::{BucketId, BucketName, ClusterId};
 use holdfast_wire::replication::{
     PassCause, ReplicationBacklog, ReplicationChange, ReplicationLink, ReplicationProgress,
 };
-use holdfast_wire::site::{SiteChange, SiteLink, SiteMember, SitePeer, SiteQuery};
+use holdfast_wire::site::{SiteChange, SiteLink, SiteMember, SitePeer};
 use parking_lot::Mutex;
 
 use super::overview::feeds_of;
@@ -95,7 +96,8 @@ impl SiteReplicator {
         let overview = self.overview(BACKLOG_TIMEOUT).await?;
         // The overview leaves out the members whose copies are at the cluster that the link names.
         if !overview.is_exhaustive || overview.link.partner != Some(standby) {
-            return Ok(self.members().await?.into_iter().map(|bucket| (bucket.name, now_ms)).collect());
+            let members = self.members(BucketFilter::Related).await?;
+            return Ok(members.into_iter().map(|bucket| (bucket.name, now_ms)).collect());
         }
 
         let is_behind = |(bucket, backlog): &(&Bucket, Option<ReplicationBacklog>)| {
@@ -111,12 +113,7 @@ impl SiteReplicator {
         let Some(SitePeer { cluster, held, .. }) = link.partner_report.clone().filter(|it| !it.held.is_empty()) else {
             return Ok(link);
         };
-        let mut buckets = if self.router().has_site_changes() {
-            self.router().read_site(SiteQuery::Named(held.keys().cloned().collect())).await?.settings.buckets
-        } else {
-            self.router().buckets().await?
-        };
-        buckets.retain(|bucket| held.contains_key(&bucket.name) && SiteMember::of(bucket).is_some());
+        let buckets = self.members_named(&Vec::from_iter(held.keys().cloned())).await?;
 
         let now_ms = self.now_ms();
         let feeds = ShardFeeds::by_bucket(&feeds_of(self.router(), buckets.iter().collect(), BACKLOG_TIMEOUT).await);
@@ -128,11 +125,14 @@ impl SiteReplicator {
                 ReplicationProgress::new(bucket, now_ms).complete_until(&own, backlog.as_ref(), now_ms)?;
             (complete_ms > held[&bucket.name]).then(|| (bucket.name.clone(), complete_ms))
         };
-        let complete_ms: BTreeMap<_, _> = buckets.iter().zip(backlogs).filter_map(caught_up).collect();
-        if complete_ms.is_empty() {
-            return Ok(link);
+        let released: Vec<_> = buckets.iter().zip(backlogs).filter_map(caught_up).collect();
+
+        let mut last_report = None;
+        for batch in released.chunks(NAMES_MAX) {
+            let complete_ms: BTreeMap<_, _> = batch.iter().cloned().collect();
+            last_report = Some(partner.call(SiteCall::Release(complete_ms)).await?.0);
         }
-        let (report, _) = partner.call(SiteCall::Release(complete_ms)).await?;
+        let Some(report) = last_report else { return Ok(link) };
         self.transition(SiteChange::Meet { report, offer: None }).await
     }
 }

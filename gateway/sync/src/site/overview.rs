@@ -15,7 +15,7 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::feed::{FeedSelection, ShardFeeds};
 use holdfast_wire::id::BucketId;
 use holdfast_wire::replication::{ProgressSelection, ReplicationBacklog, ReplicationProgress, SiteRole};
-use holdfast_wire::site::{SiteLink, SiteMember, SiteQuery, SiteReading};
+use holdfast_wire::site::{SiteLink, SiteMember, SiteReading};
 
 /// How long the shards' leaders have to report their backlogs, unless revocations wait for them.
 pub const BACKLOG_TIMEOUT: Duration = Duration::from_secs(3);
@@ -41,15 +41,23 @@ impl SiteOverview {
     /// Returns `None` if the cluster is not paired. It adds up to `samples` members that need no attention, which stand
     /// for those that are left out. The shards have the time `within` for each response.
     pub async fn read(router: &Router, samples: u32, within: Duration) -> Result<Option<Self>, RouteError> {
-        let Some(link) = router.site().await? else { return Ok(None) };
+        Self::read_with(router, BTreeSet::new(), samples, within).await
+    }
+
+    /// Like [`read`](Self::read), and selects the buckets `also` in any case.
+    pub(super) async fn read_with(
+        router: &Router,
+        mut also: BTreeSet<BucketId>,
+        samples: u32,
+        within: Duration,
+    ) -> Result<Option<Self>, RouteError> {
+        let Some(before) = router.site().await? else { return Ok(None) };
         if !router.has_site_changes() {
-            return Box::pin(Self::read_all(router, link, within)).await.map(Some);
+            return Box::pin(Self::read_all(router, before, within)).await.map(Some);
         }
 
-        let query = SiteQuery::Overview { also: BTreeSet::new(), after_index: u64::MAX, samples: 0 };
-        let first = router.read_site(query).await?;
-        let Some(before) = first.settings.link else { return Ok(None) };
-        let mut also: BTreeSet<BucketId> = first.settings.buckets.iter().map(|bucket| bucket.id).collect();
+        let first = Box::pin(router.site_overview(&BTreeSet::new(), u64::MAX, 0)).await?;
+        also.extend(first.settings.buckets.iter().map(|bucket| bucket.id));
         let mut is_exhaustive = false;
         if before.role.sends() {
             let busy = router.select_feeds(&FeedSelection::Replicating, within).await;
@@ -58,7 +66,7 @@ impl SiteOverview {
         }
 
         let SiteReading { settings, progress, members, replications, .. } =
-            router.read_site(SiteQuery::Overview { also, after_index: first.index, samples }).await?;
+            Box::pin(router.site_overview(&also, first.index, samples)).await?;
         let Some(link) = settings.link else { return Ok(None) };
         is_exhaustive &= link.era == before.era;
         // The samples must not look better than the members for which they stand.

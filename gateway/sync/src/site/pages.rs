@@ -123,8 +123,22 @@ impl SiteReplicator {
         let bare = Box::pin(self.announce_offer(bare, probed.clone())).await?;
 
         let is_demoting = settings.link.as_ref().is_some_and(|link| link.role == SiteRole::Demoting);
-        let base = base.filter(|_| !is_demoting);
-        let (report, answer) = Box::pin(self.send_last(partner, &settings, &bare, &transfer, base)).await?;
+        // Both sites must have the same settings around a switch, whatever has happened to earlier changes.
+        let is_compared = transfer.base.is_some_and(|base| is_demoting || base.era != bare.version.era);
+        // A standby that needs all buckets may also lack the records that were withheld from it.
+        let short_form = if is_compared {
+            let whole = self.whole_snapshot(&settings.identities, bare.clone(), SITE_CHANGES_FORMAT);
+            Some(PlainSettings::Unchanged { bare: bare.clone(), digest: whole.identities_digest() })
+        } else {
+            base.filter(|_| transfer.base.is_some()).map(|base| {
+                let identities = [&base.identities, &settings.identities];
+                let changes =
+                    PlainChanges::open(base.version, bare.clone(), identities, SITE_CHANGES_FORMAT, &self.seal);
+                PlainSettings::Changes(changes)
+            })
+        };
+
+        let (report, answer) = Box::pin(self.send_last(partner, &settings, &bare, &transfer, short_form)).await?;
         let (copies, standby_digest) = match answer {
             _ if !report.follows(settings.cluster) => return Err(SiteError::not_following(settings.cluster, &report)),
             SiteAnswer::PagesAdopted { copies, digest } if report.adopted >= Some(bare.version) => (copies, digest),
@@ -132,8 +146,6 @@ impl SiteReplicator {
             SiteAnswer::NeedsAllBuckets => return Ok(None),
             _ => return Err(SiteError::unexpected_response()),
         };
-        // Both sites must have the same buckets around a switch, whatever has happened to earlier changes.
-        let is_compared = transfer.base.is_some_and(|base| is_demoting || base.era != bare.version.era);
         if is_compared && report.adopted == Some(bare.version) && standby_digest != digest {
             tracing::warn!("the standby's buckets differ from this site's; sending all of them");
             return Ok(None);
@@ -217,21 +229,18 @@ impl SiteReplicator {
         Ok(ReadPage { settings, bare, page: reading.page.ok_or(SiteError::Interrupted)?, digest: reading.digest })
     }
 
-    /// Sends the last page with the changes to the identities since `base` if the standby takes them, or else with all.
+    /// Sends the last page with a short form of the identities if the standby takes that, or else with all of them.
     async fn send_last(
         &self,
         partner: &SitePartner,
         settings: &SiteSettings,
         bare: &SiteSnapshot,
         transfer: &BucketTransfer,
-        base: Option<SentSnapshot>,
+        short_form: Option<PlainSettings>,
     ) -> Result<(SitePeer, SiteAnswer), SiteError> {
         let call = |plain| partner.call(SiteCall::AdoptPages(Box::new(plain), transfer.clone()));
-        // A standby that needs all buckets may also lack the records that were withheld from it.
-        if let Some(base) = base.filter(|_| transfer.base.is_some()) {
-            let identities = [&base.identities, &settings.identities];
-            let changes = PlainChanges::open(base.version, bare.clone(), identities, SITE_CHANGES_FORMAT, &self.seal);
-            match call(PlainSettings::Changes(changes)).await? {
+        if let Some(short_form) = short_form {
+            match call(short_form).await? {
                 (_, SiteAnswer::NeedsSnapshot) => {}
                 answered => return Ok(answered),
             }

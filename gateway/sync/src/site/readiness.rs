@@ -3,14 +3,15 @@
 //! The standby [rehearses](super::rehearsal) once and tries the [default keys](super::default_keys). What concerns a
 //! single bucket, the primary knows itself.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::bucket_query::{BucketDetail, BucketFilter};
 use holdfast_wire::configuration::Document;
+use holdfast_wire::id::BucketName;
 use holdfast_wire::replication::{Era, ReplicationBacklog, ReplicationLink, ReplicationProgress, ReplicationRefusal};
-use holdfast_wire::site::{SiteLink, SiteMember, SiteQuery, UnpairedReason};
+use holdfast_wire::site::{SiteLink, SiteMember, UnpairedReason};
 use tokio::time::sleep;
 
 use super::protocol::{SiteAnswer, SiteCall};
@@ -58,11 +59,21 @@ impl SiteReplicator {
         lasting(|| self.observe_unpaired()).await
     }
 
-    /// The records have only the documents that the checks read.
-    pub(super) async fn members(&self) -> Result<Vec<Bucket>, SiteError> {
+    /// The members that pass the filter. The records have only the documents that the checks read.
+    pub(super) async fn members(&self, filter: BucketFilter) -> Result<Vec<Bucket>, SiteError> {
         let detail = BucketDetail::Only(vec![Document::Encryption, Document::Notification]);
-        let mut buckets = self.router().select_buckets(BucketFilter::Related, detail).await?;
+        let mut buckets = self.router().select_buckets(filter, detail).await?;
         buckets.retain(|bucket| SiteMember::of(bucket).is_some());
+        Ok(buckets)
+    }
+
+    /// Like [`members`](Self::members), for any number of names.
+    pub(super) async fn members_named(&self, names: &[BucketName]) -> Result<Vec<Bucket>, SiteError> {
+        let mut buckets = Vec::new();
+        for batch in names.chunks(self.router().names_per_query()) {
+            let filter = BucketFilter::Named(batch.iter().cloned().collect());
+            buckets.extend(self.members(filter).await?);
+        }
         Ok(buckets)
     }
 
@@ -86,8 +97,7 @@ impl SiteReplicator {
     async fn observe_unpaired(&self) -> Result<Observation, SiteError> {
         let link = self.link().await?;
         let buckets = if self.router().has_site_changes() {
-            let query = SiteQuery::Overview { also: Default::default(), after_index: u64::MAX, samples: 0 };
-            self.router().read_site(query).await?.settings.buckets
+            Box::pin(self.router().site_overview(&BTreeSet::new(), u64::MAX, 0)).await?.settings.buckets
         } else {
             self.router().buckets().await?
         };

@@ -9,6 +9,7 @@ use holdfast_wire::identity::{Identities, IdentityChange, IdentityEdit};
 use holdfast_wire::seam::Random;
 use holdfast_wire::site::{SettingsVersion, SiteBucket, SiteSnapshot};
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 use zeroize::{Zeroize, Zeroizing};
 
 /// A snapshot whose secret keys are not encrypted. It is never printed. A key that does not work at the primary,
@@ -33,6 +34,14 @@ impl PlainSnapshot {
     /// Replaces the buckets, and returns the previous ones.
     pub fn replace_buckets(&mut self, buckets: Vec<SiteBucket>) -> Vec<SiteBucket> {
         std::mem::replace(&mut self.0.buckets, buckets)
+    }
+
+    /// A hash of the identities with their secrets, which is the same at two sites that agree on them.
+    pub fn identities_digest(&self) -> [u8; 32] {
+        let Identities { version: _, users, groups, roles, policies, keys } = &self.0.identities;
+        let encoded = postcard::to_stdvec(&(users, groups, roles, policies, keys));
+        let encoded = Zeroizing::new(encoded.expect("identities are always encodable"));
+        Sha256::digest(encoded.as_slice()).into()
     }
 
     /// For everything but the secrets.
@@ -81,11 +90,17 @@ impl PlainChanges {
     }
 }
 
-/// The identities in either form, with the buckets of a last page.
+/// The identities in one of three forms, with the buckets of a last page.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum PlainSettings {
     Whole(PlainSnapshot),
     Changes(PlainChanges),
+    /// It stands for the whole snapshot if the standby's own identities have this
+    /// [digest](PlainSnapshot::identities_digest).
+    Unchanged {
+        bare: SiteSnapshot,
+        digest: [u8; 32],
+    },
 }
 
 impl PlainSettings {
@@ -94,6 +109,7 @@ impl PlainSettings {
         match self {
             Self::Whole(snapshot) => snapshot.view(),
             Self::Changes(changes) => &changes.bare,
+            Self::Unchanged { bare, .. } => bare,
         }
     }
 }
@@ -199,6 +215,20 @@ mod tests {
             let opened = seal_of("west").open(&records::seal_context("AK", has_policy), &stored);
             assert_eq!(opened.as_deref(), Ok(secret.as_bytes()));
         }
+    }
+
+    #[test]
+    fn the_digest_depends_on_secrets_and_policies_but_not_on_the_site() {
+        let digest = |site: &str, secret: &str, has_policy: bool| {
+            let mut stored = snapshot(site, secret, has_policy);
+            stored.identities.version = site.as_bytes()[0].into();
+            PlainSnapshot::open(stored, &seal_of(site)).identities_digest()
+        };
+
+        let east = digest("east", "first", false);
+        assert_eq!(digest("west", "first", false), east);
+        assert_ne!(digest("west", "second", false), east);
+        assert_ne!(digest("west", "first", true), east);
     }
 
     #[test]

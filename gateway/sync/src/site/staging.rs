@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use holdfast_wire::format::SITE_CHANGES_FORMAT;
 use holdfast_wire::id::BucketName;
 use holdfast_wire::site::{
     BucketTransfer, PageBudget, PagedAdoption, SiteAdoption, SiteBucket, SiteChange, SiteQuery, SiteReading,
@@ -42,7 +43,7 @@ impl SiteReplicator {
             Err(SiteError::Refused(SiteRefusal::Outdated)) => return Ok(SiteAnswer::Outdated),
             Err(SiteError::Refused(SiteRefusal::UnknownBase)) => return Ok(SiteAnswer::NeedsAllBuckets),
             // Whatever is in the way of the changes to the identities, all of them are the remedy.
-            Err(SiteError::Refused(_)) if matches!(settings, PlainSettings::Changes(_)) => {
+            Err(SiteError::Refused(_)) if !matches!(settings, PlainSettings::Whole(_)) => {
                 return Ok(SiteAnswer::NeedsSnapshot);
             }
             Err(error) => return Err(error),
@@ -131,6 +132,13 @@ impl SiteReplicator {
                 bare.buckets.extend(staged);
                 let sealed = changes.seal(&self.seal, random, &own.identities);
                 Ok(sealed.and_then(|sealed| own.plan_changes(&bare, changes.base, sealed)))
+            }
+            PlainSettings::Unchanged { bare, digest } => {
+                let snapshot = self.whole_snapshot(&own.identities, bare.clone(), SITE_CHANGES_FORMAT);
+                if snapshot.identities_digest() != *digest {
+                    return Ok(None);
+                }
+                self.plan_pages(own, &PlainSettings::Whole(snapshot), staged, occasion)
             }
             PlainSettings::Whole(snapshot) => {
                 let mut sealed = snapshot.seal(&self.seal, random, &own.identities);

@@ -41,12 +41,7 @@ pub struct MemberStatus {
 
 /// Returns `None` if the cluster is not paired. `now_ms` is in Unix milliseconds.
 pub async fn status(router: &Router, now_ms: u64) -> Result<Option<SiteStatus>, RouteError> {
-    status_with(router, NAMED_MEMBERS_MAX as u32, now_ms).await
-}
-
-/// Like [`status`], with up to this many [samples](SiteOverview::read).
-pub(super) async fn status_with(router: &Router, samples: u32, now_ms: u64) -> Result<Option<SiteStatus>, RouteError> {
-    let overview = Box::pin(SiteOverview::read(router, samples, BACKLOG_TIMEOUT)).await?;
+    let overview = Box::pin(SiteOverview::read(router, NAMED_MEMBERS_MAX as u32, BACKLOG_TIMEOUT)).await?;
     Ok(overview.map(|overview| SiteStatus::of(&overview, now_ms)))
 }
 

@@ -12,7 +12,8 @@ use holdfast_wire::configuration::Document;
 use holdfast_wire::id::BucketName;
 use holdfast_wire::replication::SiteId;
 use holdfast_wire::site::{
-    AccessSettings, KEY_EXAMPLES, SiteBucket, SiteMember, SiteQuery, SiteReading, SiteSettings, StageMark,
+    AccessSettings, KEY_EXAMPLES, OVERVIEW_BUCKETS, SiteBucket, SiteMember, SiteQuery, SiteReading, SiteSettings,
+    StageMark,
 };
 use serde::{Deserialize, Serialize};
 
@@ -63,6 +64,7 @@ impl Index {
             page: None,
             staged: None,
             replications: Vec::new(),
+            next: None,
         };
         match query {
             SiteQuery::Link => {}
@@ -76,15 +78,17 @@ impl Index {
                 let ids = names.iter().filter_map(|name| resident.names.get(name));
                 reading.settings.buckets = ids.filter_map(|id| resident.outline(*id, &[])).collect();
             }
-            SiteQuery::Overview { also, after_index, samples } => {
+            SiteQuery::Overview { first, also, after_index, samples } => {
                 let ids = progress::overview(resident, also, *after_index, *samples);
+                reading.next = ids.range(*first..).nth(OVERVIEW_BUCKETS).copied();
+
+                let page = ids.range(*first..).take(OVERVIEW_BUCKETS);
                 // No client can see a bucket that is still being created.
-                let buckets = ids.into_iter().filter_map(|id| resident.outline(id, &[Document::Replication]));
+                let buckets = page.filter_map(|id| resident.outline(*id, &[Document::Replication]));
                 for bucket in buckets.filter(|bucket| bucket.state != BucketState::Creating) {
                     reading.replications.extend(progress::progress_of(resident, reader.rows(), &bucket)?);
                     reading.settings.buckets.push(bucket);
                 }
-                reading.settings.buckets.sort_by(|one, other| one.name.cmp(&other.name));
             }
             SiteQuery::Encrypted => {
                 let ids = resident.members.encrypted.values().flat_map(|ids| ids.iter().take(KEY_EXAMPLES));

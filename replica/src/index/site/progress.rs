@@ -61,12 +61,13 @@ impl Index {
         let reader = self.reader();
         let state = self.0.state.read();
         let resident = &state.resident;
-        let ids = match selection {
-            ProgressSelection::Of(id) => BTreeSet::from([id]),
+        let ids = match &selection {
+            ProgressSelection::Of(id) => BTreeSet::from([*id]),
+            ProgressSelection::Among(ids) => ids.iter().copied().collect(),
             ProgressSelection::PageFrom(first) => {
-                resident.replications.keys.range(first..).map(|(id, _)| *id).collect()
+                resident.replications.keys.range(*first..).map(|(id, _)| *id).collect()
             }
-            ProgressSelection::Due(now_ms) if resident.site_progress.is_paged => may_have_jobs(resident, now_ms),
+            ProgressSelection::Due(now_ms) if resident.site_progress.is_paged => may_have_jobs(resident, *now_ms),
             ProgressSelection::All | ProgressSelection::Due(_) => resident.replications.keys.keys().copied().collect(),
         };
 
@@ -75,7 +76,10 @@ impl Index {
             let progress = progress_of(resident, reader.rows(), &bucket)?;
             records.extend(progress.filter(|progress| match selection {
                 ProgressSelection::Due(now_ms) => is_due(resident, &bucket, progress, now_ms),
-                ProgressSelection::All | ProgressSelection::Of(_) | ProgressSelection::PageFrom(_) => true,
+                ProgressSelection::All
+                | ProgressSelection::Of(_)
+                | ProgressSelection::PageFrom(_)
+                | ProgressSelection::Among(_) => true,
             }));
             if matches!(selection, ProgressSelection::PageFrom(_)) && records.len() == ProgressSelection::PAGE {
                 break;

@@ -14,13 +14,11 @@ use holdfast_cluster::router::{RouteError, Router};
 use holdfast_gateway_sync::replication::rules::ReplicationRules;
 use holdfast_gateway_sync::site::SiteOverview;
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::bucket_query::{BucketDetail, BucketFilter};
+use holdfast_wire::bucket_query::{BucketDetail, BucketFilter, BucketPage, BucketQuery};
 use holdfast_wire::configuration::Document;
 use holdfast_wire::feed::ShardFeeds;
-use holdfast_wire::id::BucketName;
-use holdfast_wire::replication::{
-    Era, ProgressSelection, READER, ReplicationBacklog, ReplicationLink, ReplicationProgress, SiteRole,
-};
+use holdfast_wire::id::{BucketId, BucketName};
+use holdfast_wire::replication::{Era, READER, ReplicationBacklog, ReplicationLink, ReplicationProgress, SiteRole};
 use holdfast_wire::seam::Clock;
 use holdfast_wire::site::{NAMED_MEMBERS_MAX, SiteMember};
 
@@ -43,6 +41,18 @@ pub async fn statuses(
     Ok(observe(router, clock, only).await?.iter().map(ReplicationStatus::of).collect())
 }
 
+/// The page of all [`statuses`] that follows the name `after`.
+pub async fn status_page(
+    router: &Router,
+    clock: &dyn Clock,
+    after: Option<BucketName>,
+) -> Result<BucketPage<ReplicationStatus>, RouteError> {
+    let query = BucketQuery { after, ..BucketQuery::from(BucketFilter::Related) };
+    let page = router.bucket_page(&query, &BucketDetail::Only(vec![Document::Replication])).await?;
+    let observed = observe_buckets(router, clock, &page.buckets).await?;
+    Ok(page.with(observed.iter().map(ReplicationStatus::of).collect()))
+}
+
 /// Asks the root group and then every shard, once for all buckets.
 pub async fn observe(
     router: &Router,
@@ -53,13 +63,21 @@ pub async fn observe(
         Some(name) => vec![Bucket::clone(&*router.bucket_now(name).await?)],
         None => router.select_buckets(BucketFilter::Related, BucketDetail::Only(vec![Document::Replication])).await?,
     };
-    let progress = progress_of(router, &buckets).await?;
+    observe_buckets(router, clock, &buckets).await
+}
+
+async fn observe_buckets(
+    router: &Router,
+    clock: &dyn Clock,
+    buckets: &[Bucket],
+) -> Result<Vec<ObservedReplication>, RouteError> {
+    let progress = progress_of(router, buckets).await?;
     let asked_ms = clock.unix_millis();
     let shards = match buckets.iter().filter_map(SiteRole::of).any(|role| role != SiteRole::Standby) {
-        true => FeedReports::read(router, &buckets, SHARD_TIMEOUT).await.shards,
+        true => FeedReports::read(router, buckets, SHARD_TIMEOUT).await.shards,
         false => Vec::new(),
     };
-    Ok(ObservedReplication::all(&buckets, &progress, &shards, asked_ms))
+    Ok(ObservedReplication::all(buckets, &progress, &shards, asked_ms))
 }
 
 /// Like [`observe`], but of the members of a pair of sites it returns only the worst. `None` if there is no such pair.
@@ -72,11 +90,13 @@ pub async fn observe_site(
     let Some(site) = Box::pin(SiteOverview::read(router, NAMED_MEMBERS_MAX as u32, within)).await? else {
         return Ok(None);
     };
-    Ok(Some(worst(ObservedReplication::all(&site.buckets, &site.progress, &site.shards, asked_ms))))
+    Ok(Some(worst(&site, asked_ms)))
 }
 
-/// Leaves out the members beyond the [`NAMED_MEMBERS_MAX`] that have faults or are furthest behind.
-fn worst(all: Vec<ObservedReplication>) -> Vec<ObservedReplication> {
+/// Leaves out the members beyond the [`NAMED_MEMBERS_MAX`] that have faults or are furthest behind. `site` must have
+/// been read after `asked_ms`.
+pub fn worst(site: &SiteOverview, asked_ms: u64) -> Vec<ObservedReplication> {
+    let all = ObservedReplication::all(&site.buckets, &site.progress, &site.shards, asked_ms);
     let (mut members, mut others): (Vec<_>, Vec<_>) =
         all.into_iter().partition(|it| SiteMember::of(&it.bucket).is_some());
     members.sort_by_key(|it| Reverse((it.unexpected_differences() > 0, it.lag_ms(), it.error().is_some())));
@@ -88,12 +108,9 @@ fn worst(all: Vec<ObservedReplication>) -> Vec<ObservedReplication> {
 
 /// Reads the progress of `buckets`. It sends no request unless one of them is replicated.
 pub async fn progress_of(router: &Router, buckets: &[Bucket]) -> Result<Vec<ReplicationProgress>, RouteError> {
-    let replicated: Vec<_> = buckets.iter().filter(|bucket| SiteRole::of(bucket).is_some()).collect();
-    match replicated[..] {
-        [] => Ok(Vec::new()),
-        [only] => router.replications(ProgressSelection::Of(only.id)).await,
-        _ => router.replications(ProgressSelection::All).await,
-    }
+    let replicated = buckets.iter().filter(|bucket| SiteRole::of(bucket).is_some());
+    let ids: Vec<BucketId> = replicated.map(|bucket| bucket.id).collect();
+    router.replications_of(&ids).await
 }
 
 /// What the root group and the shards have reported about one replicated bucket.

@@ -53,7 +53,7 @@ impl ReplicateReport {
 
 pub async fn statuses(client: &AdminClient, only: Option<&str>) -> Result<Vec<ReplicationStatus>, ClientError> {
     let query = only.map(|name| format!("?bucket={}", encode(name))).unwrap_or_default();
-    client.get(&format!("/v1/replication{query}")).await
+    client.get_pages(&format!("/v1/replication{query}")).await
 }
 
 /// Runs `work` for all buckets, even if it fails for some. The JSON output is a list with one object for each.

@@ -180,7 +180,7 @@ impl Run for ReplicateCommand {
                     let query = to.as_ref().map(|to| format!("?to={}", encode(to))).unwrap_or_default();
                     let names = match buckets.bucket {
                         Some(name) => vec![name],
-                        None => client.get(&format!("/v1/replication/candidates{query}")).await?,
+                        None => client.get_pages(&format!("/v1/replication/candidates{query}")).await?,
                     };
                     let options = link::StartOptions { to, yes, may_ask: !buckets.all && !output.is_json() };
                     each(output, names, async |report| link::start(client, report, &options).await).await

@@ -16,18 +16,19 @@ mod objects;
 mod report;
 mod survey;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use holdfast_wire::id::BucketId;
 use holdfast_wire::replication::SiteRole;
-use holdfast_wire::site::{SiteLink, UnpairedReason};
+use holdfast_wire::site::{NAMED_MEMBERS_MAX, SiteLink, UnpairedReason};
 use tokio::time::{Instant, sleep};
 
 pub use self::job::{SiteCheckJob, is_known_ready};
 pub use self::report::{SiteCheckDepth, SiteCheckReport};
 pub(super) use self::survey::{SiteSurvey, storage_obstacles};
 use super::error::summary;
-use super::status::status_with;
-use super::{SiteError, SiteReplicator, SiteStatus};
+use super::{BACKLOG_TIMEOUT, SiteError, SiteOverview, SiteReplicator, SiteStatus};
 
 /// How long the settings of this moment may take to arrive. A healthy link needs a fraction of it.
 const SETTINGS_TIMEOUT: Duration = Duration::from_secs(5);
@@ -74,7 +75,7 @@ impl SiteReplicator {
         if reached.is_ok() {
             report.problems.extend(self.wait_for_settings(link).await?);
         }
-        let status = status_with(self.router(), u32::MAX, self.now_ms()).await?.ok_or(SiteError::NotPaired)?;
+        let (overview, status) = self.observe_with(BTreeSet::new()).await?;
         judge_status(&status, report);
         if let Err(error) = reached {
             report.problems.insert(0, format!("this site cannot reach {}: {error}", link.remote));
@@ -91,7 +92,16 @@ impl SiteReplicator {
         report.has_compared_gateways = gateways.is_complete;
 
         Box::pin(self.compare_surveys(link, report)).await?;
-        Box::pin(self.check_objects(&status, depth, report)).await
+        Box::pin(self.check_objects(&overview, depth, report)).await
+    }
+
+    /// Reads the members that need attention, some that stand for the others, and the buckets `also`.
+    async fn observe_with(&self, also: BTreeSet<BucketId>) -> Result<(SiteOverview, SiteStatus), SiteError> {
+        let now_ms = self.now_ms();
+        let read = SiteOverview::read_with(self.router(), also, NAMED_MEMBERS_MAX as u32, BACKLOG_TIMEOUT);
+        let overview = Box::pin(read).await?.ok_or(SiteError::NotPaired)?;
+        let status = SiteStatus::of(&overview, now_ms);
+        Ok((overview, status))
     }
 
     /// Returns a problem unless the standby confirms the settings of `link` in time.
@@ -114,7 +124,7 @@ impl SiteReplicator {
 
 /// Reports what a failover would leave behind.
 fn judge_status(status: &SiteStatus, report: &mut SiteCheckReport) {
-    report.buckets = status.members.len() as u64;
+    report.buckets = status.member_count;
     report.settings_lag_ms = status.settings_lag_ms;
     report.objects_lag_ms = status.members.iter().map(|member| member.lag_ms).max().unwrap_or(0);
     // A new bucket has no copy for a moment. The checks of a switch report one that stays without.

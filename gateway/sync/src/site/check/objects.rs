@@ -8,16 +8,18 @@ use futures::future::join_all;
 use futures::{StreamExt, stream};
 use holdfast_cluster::router::RouteError;
 use holdfast_wire::bucket::{Bucket, BucketState};
+use holdfast_wire::bucket_query::BucketFilter;
 use holdfast_wire::configuration::Document;
-use holdfast_wire::id::{BucketName, VersionId};
+use holdfast_wire::id::{BucketId, BucketName, VersionId};
 use holdfast_wire::replication::ListedRecord;
-use holdfast_wire::site::UnpairedReason;
+use holdfast_wire::seam::Random;
+use holdfast_wire::site::{SiteMember, UnpairedReason};
 use holdfast_wire::usage::{Quota, Usage};
 
 use super::{SiteCheckDepth, SiteCheckReport};
 use crate::replication::control::{SiteComparison, SiteMismatch};
 use crate::replication::trial::{KeyScan, SampleOutcome};
-use crate::site::{SiteError, SiteReplicator, SiteStatus};
+use crate::site::{SiteError, SiteOverview, SiteReplicator, SiteStatus};
 
 /// The number of buckets, pages or versions that are checked concurrently.
 const CONCURRENCY: usize = 8;
@@ -33,38 +35,49 @@ struct FilledBucket {
 }
 
 impl SiteReplicator {
-    /// It leaves out the buckets that are unpaired, incomplete or stuck.
+    /// It leaves out the buckets that are unpaired, incomplete or stuck. `earlier` names those that are not members.
     pub(super) async fn check_objects(
         &self,
-        status: &SiteStatus,
+        earlier: &SiteOverview,
         depth: SiteCheckDepth,
         report: &mut SiteCheckReport,
     ) -> Result<(), SiteError> {
-        let unpaired: BTreeMap<_, _> = status.unpaired.iter().map(|(name, reason)| (name, *reason)).collect();
-        let mut current = BTreeSet::<&BucketName>::new();
-        let mut behind = BTreeSet::<&BucketName>::new();
-        for member in &status.members {
-            match unpaired.get(&member.name) {
-                // It was created a moment ago.
-                Some(UnpairedReason::Unconfirmed) => {}
-                None if member.complete_ms.is_some() && member.lag_ms < STUCK_MS => current.extend([&member.name]),
-                _ => behind.extend([&member.name]),
-            }
-        }
-
-        let mut buckets = self.members().await?;
-        buckets.retain(|bucket| bucket.state == BucketState::Active);
-        let left_out = buckets.iter().filter(|bucket| behind.contains(&bucket.name)).count();
-        if left_out > 0 && report.is_ready() {
-            report.problems.push(format!("{left_out} buckets had not caught up when the check began; repeat it"));
-        }
-        buckets.retain(|bucket| current.contains(&bucket.name));
-        let random = &self.replicator.stores().local.random;
-        buckets.sort_by_cached_key(|_| random.next_u64());
-
-        self.compare_notifications(&buckets, depth.objects, report).await;
         let usages = self.router().usages(USAGE_TIMEOUT).await;
-        let usages = usages.map_err(|(shard, error)| RouteError::SlowDown(format!("shard {shard}: {error}")))?;
+        let mut usages = usages.map_err(|(shard, error)| RouteError::SlowDown(format!("shard {shard}: {error}")))?;
+        for bucket in earlier.buckets.iter().filter(|bucket| SiteMember::of(bucket).is_none()) {
+            usages.remove(&bucket.id);
+        }
+
+        let random = &self.replicator.stores().local.random;
+        let (chosen, unchosen) = choose_buckets(&usages, depth, &**random);
+        if unchosen > 0 {
+            report
+                .warnings
+                .push(format!("the objects and quotas of {unchosen} buckets were not checked; use --all-keys"));
+        }
+
+        let (overview, status) = self.observe_with(chosen.clone()).await?;
+        let (skipped, behind) = members_to_skip(&status);
+        let active = || overview.buckets.iter().filter(|bucket| bucket.state == BucketState::Active);
+        let left_out = active().filter(|bucket| behind.contains(&bucket.name)).count();
+        if left_out > 0 && report.is_ready() {
+            report.problems.push(format!("{left_out} buckets had not caught up during the check; repeat it"));
+        }
+
+        let in_random_order = |mut buckets: Vec<Bucket>| {
+            buckets.retain(|bucket| bucket.state == BucketState::Active && !skipped.contains(&bucket.name));
+            buckets.sort_by_cached_key(|_| random.next_u64());
+            buckets
+        };
+        // This comparison finds only warnings, and nobody reads those of a routine check.
+        if depth != SiteCheckDepth::ROUTINE {
+            let notifying = in_random_order(self.members(BucketFilter::Having(Document::Notification)).await?);
+            self.compare_notifications(notifying, depth.objects, report).await;
+        }
+
+        let names: Vec<BucketName> =
+            active().filter(|bucket| chosen.contains(&bucket.id)).map(|bucket| bucket.name.clone()).collect();
+        let buckets = in_random_order(self.members_named(&names).await?);
         let mut filled = Vec::new();
         for bucket in buckets {
             let usage = usages.get(&bucket.id).copied().unwrap_or_default();
@@ -75,15 +88,15 @@ impl SiteReplicator {
             }
         }
 
+        let problems_before = report.problems.len();
         let has_tried_all = self.try_master_keys(&filled, depth.key_pages, report).await;
-        report.has_tried_all_keys = has_tried_all && left_out == 0;
+        report.has_tried_all_keys = has_tried_all && left_out == 0 && unchosen == 0;
+        report.is_chance_find |= unchosen > 0 && report.problems.len() > problems_before;
         self.compare_samples(&filled, depth.objects, report).await
     }
 
-    /// Compares the notification rules of the first buckets that have any. Each takes a call to the standby.
-    async fn compare_notifications(&self, buckets: &[Bucket], sample: u32, report: &mut SiteCheckReport) {
-        let mut notifying: Vec<&Bucket> =
-            buckets.iter().filter(|it| it.document(Document::Notification).is_some()).collect();
+    /// Compares the notification rules of the first buckets. Each takes a call to the standby.
+    async fn compare_notifications(&self, mut notifying: Vec<Bucket>, sample: u32, report: &mut SiteCheckReport) {
         let limit = sample.max(SiteCheckDepth::ROUTINE.objects) as usize;
         if notifying.len() > limit {
             let count = notifying.len() - limit;
@@ -211,6 +224,42 @@ impl SiteReplicator {
     }
 }
 
+/// A random choice of the buckets that have contents, and the number of the others. Each takes at least a page of keys or
+/// an object, so the depth could not reach more.
+fn choose_buckets(
+    usages: &BTreeMap<BucketId, Usage>,
+    depth: SiteCheckDepth,
+    random: &dyn Random,
+) -> (BTreeSet<BucketId>, usize) {
+    let limit = usize::try_from(depth.key_pages.max(depth.objects.into())).unwrap_or(usize::MAX);
+    let mut ids: Vec<BucketId> =
+        usages.iter().filter(|(_, usage)| **usage != Usage::default()).map(|(id, _)| *id).collect();
+    ids.sort_by_cached_key(|_| random.next_u64());
+
+    let unchosen = ids.len().saturating_sub(limit);
+    (ids.into_iter().take(limit).collect(), unchosen)
+}
+
+/// The members whose copies cannot be compared, and those of them that should be comparable by now.
+fn members_to_skip(status: &SiteStatus) -> (BTreeSet<BucketName>, BTreeSet<BucketName>) {
+    let unpaired: BTreeMap<_, _> = status.unpaired.iter().map(|(name, reason)| (name, *reason)).collect();
+    let mut skipped = BTreeSet::new();
+    let mut behind = BTreeSet::new();
+    for member in &status.members {
+        let reason = unpaired.get(&member.name);
+        if reason.is_none() && member.complete_ms.is_some() && member.lag_ms < STUCK_MS {
+            continue;
+        }
+
+        skipped.insert(member.name.clone());
+        // Otherwise it was created a moment ago.
+        if reason != Some(&UnpairedReason::Unconfirmed) {
+            behind.insert(member.name.clone());
+        }
+    }
+    (skipped, behind)
+}
+
 /// A quota is replicated, and so is what it counts, so a switch makes nothing worse.
 fn quota_warning(quota: Quota, usage: Usage) -> Option<String> {
     let used = usage.weight();
@@ -251,7 +300,21 @@ fn share(total: u32, sizes: &[u64]) -> Vec<usize> {
 
 #[cfg(test)]
 mod tests {
+    use holdfast_wire::seam::OsRandom;
+
     use super::*;
+
+    #[test]
+    fn the_depth_limits_the_buckets_and_empty_ones_take_no_place() {
+        let usage = |number: u64| (BucketId(number), Usage { objects: number % 2, ..Usage::default() });
+        let usages: BTreeMap<BucketId, Usage> = (0..1000).map(usage).collect();
+
+        let (chosen, unchosen) = choose_buckets(&usages, SiteCheckDepth::ROUTINE, &OsRandom);
+        assert_eq!((chosen.len(), unchosen), (100, 400));
+        assert!(chosen.iter().all(|id| usages[id].objects == 1));
+        assert_ne!(choose_buckets(&usages, SiteCheckDepth::ROUTINE, &OsRandom).0, chosen);
+        assert_eq!(choose_buckets(&usages, SiteCheckDepth::USUAL, &OsRandom).1, 0);
+    }
 
     #[test]
     fn small_buckets_leave_their_share_of_the_sample_to_large_ones() {

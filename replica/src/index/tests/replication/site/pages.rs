@@ -1,9 +1,10 @@
 //! Two sites with format 5 exchange only what has changed, report once, and switch without writing any bucket.
 
+use holdfast_wire::id::BucketId;
 use holdfast_wire::replication::{Era, PassCause, SiteAnnouncement, SiteId};
 use holdfast_wire::site::{
-    BucketTransfer, MembersReport, PAGE_BUCKETS, PageStart, PagedAdoption, RecoveryPoints, SiteQuery, SiteReading,
-    StageMark, StagedPage,
+    BucketTransfer, MembersReport, OVERVIEW_BUCKETS, PAGE_BUCKETS, PageStart, PagedAdoption, RecoveryPoints, SiteQuery,
+    SiteReading, StageMark, StagedPage,
 };
 
 use super::*;
@@ -118,6 +119,22 @@ fn pages_take_effect_together_and_include_what_has_changed_meanwhile() {
     assert_eq!(west.bucket("bucket-000").document(Document::Policy), Some("deny"));
     assert!(!west.has("bucket-001"));
     assert_eq!(east.read(SiteQuery::Link).digest, west.read(SiteQuery::Link).digest);
+}
+
+#[test]
+fn members_that_need_attention_are_read_in_pages_with_their_progress() {
+    let (mut east, _) = Site::paged_pair();
+    (0..OVERVIEW_BUCKETS).for_each(|number| east.create(&format!("bucket-{number:04}")).unwrap());
+    let page = |first| east.read(SiteQuery::Overview { first, also: BTreeSet::new(), after_index: 0, samples: 0 });
+
+    let full = page(BucketId(0));
+    assert_eq!([full.settings.buckets.len(), full.replications.len()], [OVERVIEW_BUCKETS; 2]);
+    let last = page(full.next.unwrap());
+    assert_eq!(last.next, None);
+    assert_eq!(Vec::from_iter(last.settings.buckets.iter().map(|bucket| bucket.name.as_str())), ["bucket-1023"]);
+
+    let among = ProgressSelection::Among(vec![east.bucket("bucket-1023").id]);
+    assert_eq!(east.index.replications(among).unwrap(), last.replications);
 }
 
 #[test]
