@@ -3,7 +3,7 @@
     python3 fragments_in_put.py     the shortest way to a violation for each planted fault, then the design itself
 
 Three voters use a 2+1 code. The upload has begun, and each fragment arrives at any later time or never. The leader
-counts and proposes whenever it likes, and as often, so nothing rests on the receiver or on the gateway's retries. Nodes
+counts and proposes whenever it likes, and as often, so nothing rests on the sender, be it a voter or a gateway. Nodes
 hear of the switch late, so it guards nothing either: seats are given up and assigned again at any time, also ahead of a
 write that was proposed. One voter is replaced behind a barrier, and one voter loses its disk.
 

@@ -13,13 +13,11 @@ use crate::id::{GroupId, NodeId};
 pub const VOTERS_MIN: usize = 3;
 /// The most voters with which a shard can be coded, and the number of seats.
 pub const VOTERS_MAX: usize = 7;
-/// The longest blob that is uploaded as fragments, in bytes. It bounds the time that falling back to copies takes.
-pub const UPLOAD_LEN_MAX: u64 = 512 << 20;
 
 /// How much longer a request about an uploaded blob may take if its fragments have to be replaced by copies: a second for
 /// every 8 MiB.
 pub fn restore_allowance(len: u64) -> Duration {
-    Duration::from_secs(if len <= UPLOAD_LEN_MAX { len / (8 << 20) } else { 0 })
+    Duration::from_secs(len / (8 << 20))
 }
 
 /// A member's place in the code, from 0 to 6. It says which fragment of each blob the member keeps.

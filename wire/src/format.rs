@@ -86,3 +86,5 @@ pub const LIST_SHARDS_FORMAT: u8 = 5;
 pub const TENANT_FORMAT: u8 = 5;
 /// Two sites exchange only what has changed, report once for all buckets, and switch roles in one row.
 pub const SITE_CHANGES_FORMAT: u8 = 5;
+/// A gateway that is not a voter sends the fragments of an upload itself, and uploads of any length are sent as fragments.
+pub const GATEWAY_FRAGMENTS_FORMAT: u8 = 5;

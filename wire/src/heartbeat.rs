@@ -72,6 +72,21 @@ pub struct Load {
     /// The file system with the log and the index, if the node has the setting `blobs`. Sent in a heartbeat's trailer.
     #[serde(skip)]
     pub index_disk: Option<IndexDisk>,
+    /// `None` if the node has written no blobs lately, or has an older release. Sent in a heartbeat's trailer.
+    #[serde(skip)]
+    pub blob_writes: Option<WriteLoad>,
+}
+
+/// A disk whose [`Load::sync_us`] is this high may be about to count as hung. Even a slow one is better.
+pub const STALLED_US: u64 = 3_000_000;
+
+/// A node's writes of blobs in the last few seconds. Unlike a latency, this does not depend on where the queue forms
+/// when all disks are busy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WriteLoad {
+    /// The milliseconds of each second in which a write or a sync was pending.
+    pub busy_ms: u16,
+    pub bytes_per_second: u64,
 }
 
 /// The space of a file system that holds a node's log and index but not its blobs, in bytes. Nodes may share one.

@@ -38,6 +38,11 @@ impl NodeLink {
         Self { node, local, address, service, open: AtomicU32::new(0) }
     }
 
+    /// For requests to the paths that nodes use among themselves. They are not counted as open calls.
+    pub fn service(&self) -> &Arc<dyn Service> {
+        &self.service
+    }
+
     /// The number of calls from this process whose response is not yet complete.
     pub fn open(&self) -> u32 {
         self.open.load(Ordering::Relaxed)

@@ -7,6 +7,7 @@
 
 mod link;
 mod shards;
+mod slow_voters;
 mod view;
 
 use std::collections::BTreeMap;

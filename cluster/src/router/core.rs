@@ -16,6 +16,7 @@ use tokio::time::Instant;
 
 use super::bucket_cache::BucketCache;
 use super::metrics::{RetryCause, RouterMetrics};
+use super::scatter::PlanCache;
 use super::{RouteError, RouterOptions};
 use crate::hedge::{HedgeBudget, P95};
 use crate::membership::{Leader, Membership, MembershipView, NodeLink, OpenCall};
@@ -44,6 +45,7 @@ pub(super) struct RouterCore {
     pub options: RouterOptions,
     pub metrics: Arc<RouterMetrics>,
     pub buckets: BucketCache,
+    pub plans: PlanCache,
     pub budget: Mutex<HedgeBudget>,
     paces: [AtomicU32; 4],
     /// A counter whose mixed values are random enough for choosing replicas, without a system call for each.
@@ -60,7 +62,18 @@ impl RouterCore {
         let metrics = options.metrics.clone();
         let (buckets, budget) = (BucketCache::default(), Mutex::default());
         let requests = (seams.random.next_u64(), AtomicU64::new(seams.random.next_u64()));
-        Self { membership, seams, options, metrics, buckets, budget, paces, dice, requests }
+        Self {
+            membership,
+            seams,
+            options,
+            metrics,
+            buckets,
+            plans: PlanCache::default(),
+            budget,
+            paces,
+            dice,
+            requests,
+        }
     }
 
     pub fn view(&self) -> Arc<MembershipView> {

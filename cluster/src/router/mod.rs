@@ -28,6 +28,7 @@ mod query;
 mod read;
 mod replication;
 mod retry;
+mod scatter;
 mod seals;
 mod site;
 mod upload;

@@ -1,5 +1,5 @@
 //! Streams large bodies to a replica: to the one in this process if it is a voter of the shard, which saves a network
-//! hop, and otherwise to the leader.
+//! hop. Otherwise the voters get their [fragments](super::scatter) from this process, or else the leader gets the body.
 //!
 //! The first mebibyte is buffered until later bytes are consumed. Until then, and always for a body no longer than
 //! that, a failed upload is retried from the beginning. The rest of the body is streamed without buffering.
@@ -206,11 +206,24 @@ impl RouterCore {
         let mut backoff = BACKOFF;
         let mut last: Option<CallError> = None;
         let mut hint = None;
+        let mut may_scatter = true;
         loop {
             let view = self.view();
             let group = view.shard_of(point);
             let known = group.and_then(|group| view.leader(group));
             let beside = group.filter(|_| known.is_some() && last.is_none()).and_then(|group| view.local_voter(group));
+            let mut route = None;
+            let is_remote = known.is_some() && beside.is_none() && Instant::now() < deadline;
+            if let (Some(group), Some(len)) = (group, len.0)
+                && is_remote
+                && std::mem::take(&mut may_scatter)
+            {
+                route = Box::pin(self.scatter_route(group, len)).await;
+                if route.is_none() {
+                    // The view may have changed in the meantime.
+                    continue;
+                }
+            }
             let link = hint.take().or(beside).or(known.map(|leader| leader.node)).and_then(|node| view.link(node));
             if Instant::now() >= deadline {
                 return Err(match last {
@@ -224,21 +237,31 @@ impl RouterCore {
             };
             // Every attempt uses a new id, so whatever an earlier attempt left behind stays unreferenced.
             let blob = BlobId(self.seams.random.next_u128());
-            let request = Request::UploadBlob { group, blob, len };
             let body = Body::streamed(kept.send());
-            let at_work = || self.view().can_keep(group, link.node, Instant::now());
+            let sending = async {
+                if let Some(route) = &route {
+                    let holders = Box::pin(self.scatter(route, blob, body.stream)).await?;
+                    return Ok(Response::Uploaded { holders });
+                }
+                let request = Request::UploadBlob { group, blob, len };
+                self.call(link, request, body, NO_LIMIT).await.map(|(response, ..)| response)
+            };
+            let at_work = || match &route {
+                Some(route) => route.can_keep(&self.view(), Instant::now()),
+                None => self.view().can_keep(group, link.node, Instant::now()),
+            };
             let answer = tokio::select! {
                 biased;
-                answer = self.call(link, request, body, NO_LIMIT) => answer,
+                answer = sending => answer,
                 () = kept.stalled(self.options.attempt, deadline, at_work) => {
                     Err(CallError::Unknown { reason: "the upload stalled".to_owned() })
                 }
             };
             let error = match answer {
-                Ok((Response::Uploaded { .. }, _, _)) => {
+                Ok(Response::Uploaded { .. }) => {
                     return Ok(UploadedBlob { id: blob, name_by: kept.commit_deadline(self.options.deadline) });
                 }
-                Ok((other, _, _)) => return Err(self.unexpected_response(&other)),
+                Ok(other) => return Err(self.unexpected_response(&other)),
                 Err(_) if kept.broken() => return Err(RouteError::Aborted),
                 Err(error) => error,
             };
@@ -277,7 +300,7 @@ impl RouterCore {
 }
 
 impl Router {
-    /// Streams a large body to a replica of the key's shard, and returns once a majority has it on disk. A failed
+    /// Streams a large body to the replicas of the key's shard, and returns once a majority has it on disk. A failed
     /// attempt is retried as long as nothing beyond the first mebibyte has been consumed. Only a body of known length
     /// can be stored as fragments at once, and it must have that length.
     ///

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
-use holdfast_wire::id::{BlobId, NodeId};
+use holdfast_wire::id::BlobId;
 use rustfs_erasure_codec::galois_8;
 use tokio::time::Instant;
 use tokio_util::task::TaskTracker;
@@ -48,17 +48,15 @@ async fn upload(
     id: u128,
     data: &Bytes,
 ) {
-    let targets = followers
-        .iter()
-        .enumerate()
-        .map(|(n, node)| (NodeId(n as u64 + 2), node.target.clone(), fanout::FollowerRole::VOTER))
-        .collect();
+    let targets: Vec<_> =
+        followers.iter().enumerate().map(|(n, node)| node.follower(client, n, fanout::FollowerRole::VOTER)).collect();
     let body = body(data, CHUNK);
     let majority = followers.len().div_ceil(2) + 1;
     let form = fanout::UploadForm::Copies { len: None };
-    let receiving = fanout::receive(&own.store, client, targets, NodeId(1), GROUP, BlobId(id), form, body, majority);
-    let got = receiving.await.unwrap();
-    assert!(got.0.len() >= majority);
+    let id = BlobId(id);
+    let upload = fanout::Fanout { group: GROUP, id, form, followers: &targets, majority, is_suspect: &|_| false };
+    let outcome = fanout::receive(&own.store, &upload, body).await.unwrap();
+    assert!(outcome.holders.len() + 1 >= majority);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -14,6 +14,7 @@
 //! [`DiskPair`] tie a store on a disk of its own to its data directory.
 
 mod buffer;
+mod busy;
 mod claim;
 #[cfg(test)]
 mod claim_tests;

@@ -1,8 +1,11 @@
 //! The blob store's counters.
 
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use holdfast_wire::histogram::Histogram;
+
+use super::store::BlobStore;
 
 /// Counters since the store was opened.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -25,10 +28,6 @@ pub struct BlobStats {
     pub refused: u64,
     /// Followers dropped from an upload because they fell behind or failed.
     pub followers_dropped: u64,
-    /// Uploads that this node received and that every voter stored as a fragment.
-    pub fragment_uploads: u64,
-    /// Uploads that this node received and that only some voters stored as a fragment, so that copies were needed.
-    pub fragment_fallbacks: u64,
 }
 
 #[derive(Default)]
@@ -42,8 +41,6 @@ pub(super) struct Counters {
     pub repaired: AtomicU64,
     pub refused: AtomicU64,
     pub followers_dropped: AtomicU64,
-    pub fragment_uploads: AtomicU64,
-    pub fragment_fallbacks: AtomicU64,
     pub sync_times: Histogram,
 }
 
@@ -64,8 +61,17 @@ impl Counters {
             repaired: of(&self.repaired),
             refused: of(&self.refused),
             followers_dropped: of(&self.followers_dropped),
-            fragment_uploads: of(&self.fragment_uploads),
-            fragment_fallbacks: of(&self.fragment_fallbacks),
         }
+    }
+}
+
+impl BlobStore {
+    /// For how long writes or syncs have been pending since the store was opened.
+    pub fn write_time(&self) -> Duration {
+        self.0.write_meter.total()
+    }
+
+    pub fn count_dropped_followers(&self, followers: usize) {
+        count(&self.0.counters.followers_dropped, followers as u64);
     }
 }

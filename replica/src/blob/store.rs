@@ -23,6 +23,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, OnceCell};
 
 use super::buffer::Buffers;
+use super::busy::BusyMeter;
 use super::error::{BlobError, Damage, write_error};
 use super::lanes::Lanes;
 use super::pace::CodingPace;
@@ -89,6 +90,8 @@ pub(super) struct BlobStoreShared {
     pub reading: Lanes,
     pub writing: Lanes,
     pub syncing: Lanes,
+    /// Measures the jobs of `writing` and `syncing`.
+    pub write_meter: BusyMeter,
     /// Reads copies that are about to be coded, and encodes them.
     pub coding: Lanes,
     pub pace: CodingPace,
@@ -299,10 +302,12 @@ impl BlobStoreShared {
         clock: Arc<dyn Clock>,
         options: BlobOptions,
     ) -> Arc<Self> {
+        let write_meter = BusyMeter::default();
         Arc::new(Self {
             reading: Lanes::new(&*files, "blob-read", options.read_lanes),
-            writing: Lanes::new(&*files, "blob-write", options.write_lanes),
-            syncing: Lanes::new(&*files, "blob-sync", options.sync_lanes),
+            writing: Lanes::new(&*files, "blob-write", options.write_lanes).metered(&write_meter),
+            syncing: Lanes::new(&*files, "blob-sync", options.sync_lanes).metered(&write_meter),
+            write_meter,
             coding: Lanes::background(&*files, "blob-code"),
             pace: CodingPace::default(),
             buffers: Buffers::new(),

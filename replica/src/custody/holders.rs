@@ -65,12 +65,16 @@ pub async fn holds_form(
     Ok(held)
 }
 
-async fn form_held_by(custody: &Custody, node: NodeId, blob: BlobQuery, within: Duration) -> Option<HeldBlob> {
-    let held = match node == custody.member.id() {
+async fn form_held_by(
+    custody: &Custody,
+    node: NodeId,
+    blob: BlobQuery,
+    within: Duration,
+) -> Result<Option<HeldBlob>, CallError> {
+    match node == custody.member.id() {
         true => holds_form(custody, blob).await,
         false => custody.member.ask_peer(node, HOLDS_FORM, &blob, within).await,
-    };
-    held.ok().flatten()
+    }
 }
 
 /// The voters that the map gives a group, if they are not its voters yet.
@@ -87,7 +91,15 @@ pub fn is_alive(custody: &Custody, node: NodeId) -> bool {
     node == custody.member.id() || custody.member.peer(node).is_some()
 }
 
-/// Returns the nodes that have the blob on disk, with their files. Queries a quorum of `sets` and all of `wanted`, and
+/// The responses to a [`count`].
+pub struct HolderCount {
+    /// The nodes that have the blob on disk, with their files.
+    pub found: Vec<(NodeId, HeldBlob)>,
+    /// The nodes that have responded at all.
+    pub responded: Vec<NodeId>,
+}
+
+/// Finds the nodes that have the blob on disk. Queries a quorum of `sets` and all of `wanted`, and
 /// other voters only if that does not yield a quorum of copies. An unresponsive node causes only a short delay.
 /// Fragments are asked for only if the shard is `seated`, and not of older releases, which do not know the request.
 pub async fn count(
@@ -97,12 +109,12 @@ pub async fn count(
     wanted: &[NodeId],
     seated: bool,
     deadline: Instant,
-) -> Vec<(NodeId, HeldBlob)> {
+) -> HolderCount {
     let within = deadline.saturating_duration_since(Instant::now()).min(TIMEOUT);
     let ask = |node: NodeId| async move {
         let held = match seated && custody.member.peer(node).is_none_or(|peer| peer.takes_fragments) {
             true => form_held_by(custody, node, blob, within).await,
-            false => held_by(custody, node, blob, within).await.map(|len| HeldBlob { len, form: BlobForm::Copy }),
+            false => Ok(held_by(custody, node, blob, within).await.map(|len| HeldBlob { len, form: BlobForm::Copy })),
         };
         (node, held)
     };
@@ -117,6 +129,7 @@ pub async fn count(
     spare.retain(|voter| !first.contains(voter));
     let mut asked: Race<'_, _> = first.into_iter().map(ask).collect();
     let (mut holders, mut files, mut copies, mut grace) = (Vec::new(), Vec::new(), Vec::new(), None);
+    let mut responded = Vec::new();
     loop {
         if is_quorum(sets, &copies) {
             if awaited.is_empty() {
@@ -130,7 +143,11 @@ pub async fn count(
         tokio::select! {
             biased;
             answer = asked.next() => match answer {
-                Some((node, held)) => {
+                Some((node, response)) => {
+                    if !matches!(response, Err(CallError::Unknown { .. } | CallError::Unreachable { .. })) {
+                        responded.push(node);
+                    }
+                    let held = response.ok().flatten();
                     awaited.remove(&node);
                     holders.extend(held.map(|_| node));
                     files.extend(held);
@@ -145,7 +162,7 @@ pub async fn count(
             () = sleep_until(grace.unwrap_or(deadline)), if grace.is_some() => break,
         }
     }
-    holders.into_iter().zip(files).collect()
+    HolderCount { found: holders.into_iter().zip(files).collect(), responded }
 }
 
 /// Makes the live nodes among `nodes` fetch a blob from any holder. Returns whether any succeeded.

@@ -3,77 +3,64 @@
 //! The [`plan`] is only a guess at what will succeed. Safety rests on the leader's count (`service/admission.rs`),
 //! on its permit, and on `apply`.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
-
-use holdfast_wire::erasure::{CodeWidth, Seat, UPLOAD_LEN_MAX};
-use holdfast_wire::id::{GroupId, NodeId};
+pub use holdfast_fragments::direct::DirectPlan;
+use holdfast_fragments::direct::{CopyReason, is_codable};
+use holdfast_wire::erasure::CodeWidth;
+use holdfast_wire::format::GATEWAY_FRAGMENTS_FORMAT;
+use holdfast_wire::id::NodeId;
 use holdfast_wire::planted::PlantedBug;
-use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::Erasure;
-use crate::blob::format::BLOCK;
 use crate::blob::{BlobForm, HeldBlob};
 use crate::custody::{Custody, share};
 use crate::group::RaftGroup;
-use crate::log::SLOW_P99_US;
 
-/// After a fallback, this node sends the shard's uploads as copies for this long.
-const COOLDOWN: Duration = Duration::from_secs(10);
-/// A slow disk is tolerated unless it is this many times slower than the fastest voter's. If all disks are busy, copies
-/// would only make them busier.
-const SLOWDOWN_MAX: u64 = 4;
+/// The longest blob that is uploaded as fragments until the cluster is finalized, in bytes. Nodes and gateways of release
+/// 0.2.0 would not wait for the copies of a longer one to be restored.
+const UNFINALIZED_LEN_MAX: u64 = 512 << 20;
 
-/// The fragments of an upload.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DirectPlan {
-    pub k: CodeWidth,
-    /// The seat of every voter.
-    pub seats: BTreeMap<NodeId, Seat>,
+/// The voters of `plan` that have their fragment or a copy, among nodes that have these files.
+pub fn served_by(plan: &DirectPlan, found: &[(NodeId, HeldBlob)]) -> Vec<NodeId> {
+    let serves = |node: &NodeId, form: BlobForm| {
+        plan.seats.get(node).is_some_and(|seat| share::serves(form, share::called_for(plan.k, Some(*seat))))
+    };
+    found.iter().filter(|(node, held)| serves(node, held.form)).map(|(node, _)| *node).collect()
 }
 
-impl DirectPlan {
-    pub fn voters(&self) -> Vec<NodeId> {
-        self.seats.keys().copied().collect()
+/// The fragments in which to store an upload of `len` bytes.
+///
+/// # Errors
+/// The reason for copies. There is none if erasure coding is off or the blob is too short for it.
+pub fn plan(erasure: &Erasure, group: &RaftGroup, len: Option<u64>) -> Result<DirectPlan, Option<CopyReason>> {
+    if erasure.coding.switch() != Some(true) || len.is_some_and(|len| !is_codable(len)) {
+        return Err(None);
+    }
+    let len = len.ok_or(CopyReason::UnknownLength)?;
+    let member = &erasure.custody.member;
+    if len > UNFINALIZED_LEN_MAX && !member.view().has_format(GATEWAY_FRAGMENTS_FORMAT) {
+        return Err(Some(CopyReason::OldRelease));
     }
 
-    /// The voters that have their fragment or a copy, among nodes that have these files.
-    pub fn served_by(&self, found: &[(NodeId, HeldBlob)]) -> Vec<NodeId> {
-        let serves = |node: &NodeId, form: BlobForm| {
-            self.seats.get(node).is_some_and(|seat| share::serves(form, share::called_for(self.k, Some(*seat))))
-        };
-        found.iter().filter(|(node, held)| serves(node, held.form)).map(|(node, _)| *node).collect()
+    let plan = seated(erasure, group).ok_or(CopyReason::NoSeats)?;
+    let voters = plan.voters();
+    check_steady(group, &voters)?;
+    let stays = |wanted: &[NodeId]| wanted.len() == voters.len() && wanted.iter().all(|voter| voters.contains(voter));
+    if !member.layout().map.group(group.id()).is_some_and(|place| stays(&place.voters)) {
+        return Err(Some(CopyReason::Moving));
     }
-}
 
-/// When each shard last fell back to copies on this node.
-#[derive(Default)]
-pub(super) struct Fallbacks(Mutex<BTreeMap<GroupId, Instant>>);
-
-/// The fragments in which to store an upload of `len` bytes; `None` if it is to be stored in copies.
-pub fn plan(erasure: &Erasure, group: &RaftGroup, len: u64) -> Option<DirectPlan> {
-    if len <= BLOCK as u64 || len > UPLOAD_LEN_MAX {
-        return None;
+    check_health(&erasure.custody, &voters)?;
+    if erasure.outcomes.is_cooling(group.id(), Instant::now()) {
+        return Err(Some(CopyReason::Cooldown));
     }
-    let plan = seated(erasure, group)?;
-    let (voters, layout) = (plan.voters(), erasure.custody.member.layout());
-    let wanted = &layout.map.group(group.id())?.voters;
-    let stays = wanted.len() == voters.len() && wanted.iter().all(|voter| voters.contains(voter));
-    let cooling = erasure.fallbacks.0.lock().get(&group.id()).is_some_and(|at| at.elapsed() < COOLDOWN);
-    (stays && !cooling && is_steady(group, &voters) && are_healthy(&erasure.custody, &voters)).then_some(plan)
-}
-
-/// Records that an upload of fragments had to fall back to copies.
-pub fn fell_back(erasure: &Erasure, group: GroupId) {
-    let mut fallbacks = erasure.fallbacks.0.lock();
-    fallbacks.retain(|_, at| at.elapsed() < COOLDOWN);
-    fallbacks.insert(group, Instant::now());
+    Ok(plan)
 }
 
 /// The fragments with which the leader may commit a write as coded at present.
 pub fn admissible(erasure: &Erasure, group: &RaftGroup) -> Option<DirectPlan> {
-    seated(erasure, group).filter(|plan| is_steady(group, &plan.voters()) || PlantedBug::SeatsUnchecked.is_planted())
+    seated(erasure, group)
+        .filter(|plan| check_steady(group, &plan.voters()).is_ok() || PlantedBug::SeatsUnchecked.is_planted())
 }
 
 fn seated(erasure: &Erasure, group: &RaftGroup) -> Option<DirectPlan> {
@@ -84,25 +71,25 @@ fn seated(erasure: &Erasure, group: &RaftGroup) -> Option<DirectPlan> {
     Some(DirectPlan { k: CodeWidth::for_voters(coding.seats.len())?, seats: coding.seats.clone() })
 }
 
-/// Whether `voters` are the only members, and neither a voter change nor a split is under way.
-fn is_steady(group: &RaftGroup, voters: &[NodeId]) -> bool {
+/// Checks that `voters` are the only members, and that neither a voter change nor a split is under way.
+fn check_steady(group: &RaftGroup, voters: &[NodeId]) -> Result<(), CopyReason> {
     // Read the barrier first: it becomes invalid as soon as the membership reflects the change.
-    group.sealed_barrier().is_none() && group.has_only(voters) && group.index().planned().is_none()
+    if group.sealed_barrier().is_some() || !group.has_only(voters) {
+        return Err(CopyReason::Moving);
+    }
+    if group.index().planned().is_some() { Err(CopyReason::Splitting) } else { Ok(()) }
 }
 
-/// Whether all `voters` are alive and upgraded, and no disk is full or would hold up the others.
-fn are_healthy(custody: &Custody, voters: &[NodeId]) -> bool {
-    let (view, now) = (custody.member.view(), Instant::now());
-    let (mut fastest, mut slowest) = (u64::MAX, 0);
-    for &voter in voters {
-        match view.alive(voter, now) {
-            Some(heartbeat) if heartbeat.takes_fragments && !heartbeat.full => {
-                let sync_us = u64::from(heartbeat.load.sync_us);
-                (fastest, slowest) = (fastest.min(sync_us), sync_us.max(slowest));
-            }
-            None if voter == custody.member.id() => {}
-            Some(_) | None => return false,
-        }
-    }
-    slowest <= SLOW_P99_US.max(fastest.saturating_mul(SLOWDOWN_MAX))
+/// Checks that all `voters` are alive and upgraded, and that no disk is full or much slower than the others.
+fn check_health(custody: &Custody, voters: &[NodeId]) -> Result<(), CopyReason> {
+    let view = custody.member.view();
+    let now = Instant::now();
+    voters.iter().try_for_each(|&voter| match view.alive(voter, now) {
+        None if voter == custody.member.id() => Ok(()),
+        None => Err(CopyReason::VoterDown),
+        Some(heartbeat) if !heartbeat.takes_fragments => Err(CopyReason::OldRelease),
+        Some(heartbeat) if heartbeat.full => Err(CopyReason::DiskFull),
+        Some(_) if view.is_slow_voter(voter, voters, now) => Err(CopyReason::SlowDisk),
+        Some(_) => Ok(()),
+    })
 }

@@ -5,7 +5,7 @@
 //!   rules for members.
 //! - Reads: [`read`] finds the holders of a blob, and [`assemble`] reads it from their files.
 //! - Uploads: [`direct`] stores an upload as fragments at once. Unless all voters get theirs, a majority has to
-//!   [`restore`] copies.
+//!   [`restore`] copies. [`outcomes`] counts both.
 //! - Recoding: a leader codes and decodes stored blobs in [`recode`], and each voter then [`encode`]s its own copies
 //!   that are [`reducible`].
 //! - Repair: [`refill`] rebuilds a missing or damaged fragment. Like `encode`, it must [`replace`] a file in one fixed
@@ -17,6 +17,7 @@
 pub mod assemble;
 pub mod direct;
 pub mod encode;
+pub mod outcomes;
 pub mod read;
 pub mod recode;
 mod reducible;
@@ -46,8 +47,8 @@ const CROWDED_PERCENT: u64 = 70;
 pub struct Erasure {
     pub custody: Arc<Custody>,
     pub coding: Arc<CodingState>,
+    pub outcomes: outcomes::UploadOutcomes,
     confirmations: reducible::RecentConfirmations,
-    fallbacks: direct::Fallbacks,
     restorations: restore::Restorations,
 }
 
@@ -57,7 +58,7 @@ impl Erasure {
             custody,
             coding: Arc::default(),
             confirmations: Default::default(),
-            fallbacks: Default::default(),
+            outcomes: Default::default(),
             restorations: Default::default(),
         }
     }

@@ -9,6 +9,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures::future::join_all;
+use holdfast_wire::erasure::restore_allowance;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use holdfast_wire::race::Race;
@@ -35,7 +36,10 @@ pub const RESTORE: &str = "/blob/restore";
 
 /// The number of blobs that a node assembles at a time.
 const PARALLEL: usize = 8;
-/// A node gives up on a blob after this long, including the wait for its turn.
+/// So many of them may be longer than [`LONG_LEN`] bytes, so that short blobs do not wait for minutes.
+const LONG_PARALLEL: usize = 6;
+const LONG_LEN: u64 = 64 << 20;
+/// A node gives up on a blob after this long and the allowance for its length, including the wait for its turn.
 const TIMEOUT: Duration = Duration::from_secs(120);
 /// How long a node waits for another writer of the blob, such as an upload that was dropped.
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(3);
@@ -54,11 +58,16 @@ pub struct RestoreRequest {
 pub(super) struct Restorations {
     running: Mutex<BTreeMap<(GroupId, BlobId), RunningRestoration>>,
     turns: Arc<Semaphore>,
+    long_turns: Arc<Semaphore>,
 }
 
 impl Default for Restorations {
     fn default() -> Self {
-        Self { running: Mutex::default(), turns: Arc::new(Semaphore::new(PARALLEL)) }
+        Self {
+            running: Mutex::default(),
+            turns: Arc::new(Semaphore::new(PARALLEL)),
+            long_turns: Arc::new(Semaphore::new(LONG_PARALLEL)),
+        }
     }
 }
 
@@ -143,6 +152,7 @@ fn start(
         member: Arc::downgrade(&custody.member),
         unreduced: custody.unreduced.clone(),
         turns: restorations.turns.clone(),
+        long_turns: restorations.long_turns.clone(),
         is_full: Arc::default(),
         group,
         blob,
@@ -171,6 +181,7 @@ struct Restoration {
     member: Weak<Member>,
     unreduced: Arc<UnreducedCopies>,
     turns: Arc<Semaphore>,
+    long_turns: Arc<Semaphore>,
     is_full: Arc<AtomicBool>,
     group: GroupId,
     blob: BlobId,
@@ -188,7 +199,7 @@ impl Restoration {
         let written = tokio::select! {
             biased;
             () = pinned => Err("the blob is being deleted".to_owned()),
-            written = timeout(TIMEOUT, self.write()) => match written {
+            written = timeout(TIMEOUT + restore_allowance(self.len), self.write()) => match written {
                 Ok(written) => {
                     let is_full = matches!(written, Err(FetchError::Store(BlobError::NoSpace)));
                     self.is_full.store(is_full, Ordering::Release);
@@ -206,6 +217,7 @@ impl Restoration {
     }
 
     async fn write(&self) -> Result<(), FetchError> {
+        let _long_turn = if self.len > LONG_LEN { Some(self.long_turns.acquire().await) } else { None };
         let _turn = self.turns.acquire().await;
         let claim = self.claim().await?;
         if matches!(self.store.open_blob(self.group, self.blob).await, Ok(Some(_))) {

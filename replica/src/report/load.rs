@@ -1,9 +1,11 @@
 //! How busy this process is, read from `/proc` and the file system.
 
+use std::collections::VecDeque;
 use std::path::Path;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::time::Duration;
 
-use holdfast_wire::heartbeat::Load;
+use holdfast_wire::heartbeat::{Load, WriteLoad};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -12,6 +14,8 @@ use crate::file::{Files, OpenMode};
 
 /// Kernel clock ticks per second in `/proc/PID/stat` (`USER_HZ`, 100 on every Linux port in use).
 const TICKS_PER_SECOND: u64 = 100;
+/// The period over which writes of blobs are averaged. A stall has to last for half of it to make a disk busy.
+const WRITE_WINDOW: Duration = Duration::from_secs(6);
 
 /// Counts requests in flight and samples resource usage.
 #[derive(Default)]
@@ -19,6 +23,16 @@ pub struct LoadMeter {
     in_flight: AtomicU32,
     read_us: AtomicU64,
     sampled: Mutex<Option<Sample>>,
+    /// From the oldest to the newest.
+    writes: Mutex<VecDeque<WriteSample>>,
+}
+
+/// The totals of the blob store at one moment.
+#[derive(Clone, Copy)]
+struct WriteSample {
+    at: Instant,
+    busy: Duration,
+    bytes: u64,
 }
 
 struct Sample {
@@ -67,6 +81,7 @@ impl LoadMeter {
                 disk_free: space.map_or(0, |space| space.blobs.free),
                 disk_total: space.map_or(0, |space| space.blobs.total),
                 index_disk: space.and_then(|space| space.index_disk()),
+                blob_writes: self.blob_writes(blobs, now),
                 ..Load::default()
             };
             *sampled = Some(Sample { at: now, cpu_ticks, cpu_millis, load });
@@ -79,6 +94,21 @@ impl LoadMeter {
             sync_us,
             ..sample.load
         }
+    }
+
+    fn blob_writes(&self, blobs: &BlobStore, now: Instant) -> Option<WriteLoad> {
+        let newest = WriteSample { at: now, busy: blobs.write_time(), bytes: blobs.stats().bytes_written };
+        let mut samples = self.writes.lock();
+        samples.push_back(newest);
+        while samples.get(1).is_some_and(|sample| now - sample.at >= WRITE_WINDOW) {
+            samples.pop_front();
+        }
+
+        let oldest = *samples.front()?;
+        let window_ms = (now - oldest.at).max(WRITE_WINDOW).as_millis() as u64;
+        let busy_ms = (newest.busy.saturating_sub(oldest.busy).as_millis() as u64 * 1000 / window_ms) as u16;
+        let bytes_per_second = (newest.bytes - oldest.bytes) * 1000 / window_ms;
+        (busy_ms > 0 || bytes_per_second > 0).then_some(WriteLoad { busy_ms, bytes_per_second })
     }
 }
 

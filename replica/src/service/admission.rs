@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
+use holdfast_fragments::direct::CopyReason;
 use holdfast_wire::bucket::AckMode;
 use holdfast_wire::erasure::{CodeWidth, Seat};
 use holdfast_wire::error::CallError;
@@ -14,7 +15,7 @@ use tokio::time::Instant;
 use super::Handler;
 use crate::blob::BlobForm;
 use crate::custody::fetch::BlobQuery;
-use crate::custody::holders::{count, is_alive, next_voters, pull};
+use crate::custody::holders::{HolderCount, count, is_alive, next_voters, pull};
 use crate::erasure::direct::{self, DirectPlan};
 use crate::erasure::restore;
 use crate::group::quorum::is_quorum;
@@ -24,6 +25,8 @@ use crate::group::{Holders, ProposalPermit, RaftGroup};
 const ATTEMPTS: usize = 4;
 /// An upload that no write has referenced after this long is forgotten.
 const UPLOAD_RETENTION: Duration = Duration::from_secs(10);
+/// For how long a write is retried, instead of falling back to copies, after a live voter has not responded to its count.
+const RECOUNT_PERIOD: Duration = Duration::from_secs(2);
 
 /// Uploads that this node has received as the leader, with their holders and length. They save the first count.
 #[derive(Default)]
@@ -41,6 +44,37 @@ impl Uploads {
         let mut uploads = self.0.lock();
         uploads.retain(|_, upload| upload.holders.counted.elapsed() < UPLOAD_RETENTION);
         uploads.insert(blob, upload);
+    }
+}
+
+/// The blobs whose count has not sufficed for a write. This outlasts the write's attempts.
+#[derive(Default)]
+pub struct Recounts(Mutex<HashMap<BlobQuery, Recount>>);
+
+struct Recount {
+    first: Instant,
+    last: Instant,
+    has_fallen_back: bool,
+}
+
+impl Recounts {
+    fn update<T>(&self, blob: BlobQuery, change: impl FnOnce(&mut Recount) -> T) -> T {
+        let now = Instant::now();
+        let mut recounts = self.0.lock();
+        recounts.retain(|_, recount| recount.last.elapsed() < UPLOAD_RETENTION);
+
+        let recount = recounts.entry(blob).or_insert(Recount { first: now, last: now, has_fallen_back: false });
+        recount.last = now;
+        change(recount)
+    }
+
+    fn may_wait(&self, blob: BlobQuery) -> bool {
+        self.update(blob, |recount| !recount.has_fallen_back && recount.first.elapsed() < RECOUNT_PERIOD)
+    }
+
+    /// Returns `false` if the blob has fallen back before.
+    fn fall_back(&self, blob: BlobQuery) -> bool {
+        self.update(blob, |recount| !std::mem::replace(&mut recount.has_fallen_back, true))
     }
 }
 
@@ -109,21 +143,32 @@ pub async fn admit<'a>(
         wanted.extend(voters.iter().filter(|_| ack == AckMode::All));
         wanted.retain(|node| is_alive(custody, *node));
         let seated = !group.index().coding().seats.is_empty();
-        let found = count(custody, blob, &sets, &wanted, seated, deadline).await;
+        let HolderCount { found, responded } = count(custody, blob, &sets, &wanted, seated, deadline).await;
         if found.iter().any(|(_, held)| held.len != len) {
             return Err(other_length());
         }
         let mut nodes: Vec<NodeId> =
             found.iter().filter(|(_, held)| held.form == BlobForm::Copy).map(|(node, _)| *node).collect();
         if !is_quorum(&sets, &nodes) {
+            let mut reason = CopyReason::ShardChanged;
             if let Some(plan) = admissible() {
-                let holders = Holders { nodes: plan.served_by(&found), membership, counted: Instant::now() };
+                let served = direct::served_by(&plan, &found);
+                let mut unserved = plan.voters();
+                unserved.retain(|voter| !served.contains(voter));
+                let holders = Holders { nodes: served, membership, counted: Instant::now() };
                 if let Some(admission) = permit(group, holders, Some(plan)).await? {
                     return Ok(admission);
                 }
+
+                if !unserved.is_empty() && unserved.iter().all(|voter| !responded.contains(voter)) {
+                    reason = CopyReason::Unconfirmed;
+                    if unserved.iter().all(|voter| is_alive(custody, *voter)) && handler.recounts.may_wait(blob) {
+                        return Err(CallError::unavailable("a busy voter has not confirmed its fragment yet"));
+                    }
+                }
             }
-            if nodes.len() < found.len() {
-                direct::fell_back(erasure, group.id());
+            if nodes.len() < found.len() && handler.recounts.fall_back(blob) {
+                erasure.outcomes.fell_back(group.id(), reason, Instant::now());
             }
             if PlantedBug::FallbackSkipped.is_planted() {
                 nodes = found.iter().map(|(node, _)| *node).collect();

@@ -62,6 +62,7 @@ pub struct Handler {
     pub custody: Arc<Custody>,
     pub erasure: Arc<Erasure>,
     pub uploads: admission::Uploads,
+    pub recounts: admission::Recounts,
     pub coordinator: Arc<Coordinator>,
     pub reporter: Arc<Reporter>,
     pub divergence: Arc<Divergence>,

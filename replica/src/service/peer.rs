@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use holdfast_fragments::direct::{FALL_BACK, PLAN};
 use holdfast_wire::audit::{AUDIT_FIND, AUDIT_PUBLISH, AuditEntry};
 use holdfast_wire::backup::BLOB_LOSS;
 use holdfast_wire::balance::{BALANCE, FIGURES};
@@ -182,6 +183,10 @@ pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> 
         RESTORE => {
             async move { Ok((encode(&restore::respond(&handler.erasure, decode(&head)?).await?), Body::empty())) }
                 .boxed()
+        }
+        PLAN => async move { Ok((encode(&upload::plan(&handler, decode(&head)?)?), Body::empty())) }.boxed(),
+        FALL_BACK => {
+            async move { Ok((encode(&upload::serve_fallback(&handler, decode(&head)?).await?), Body::empty())) }.boxed()
         }
         PULL => {
             async move { Ok((encode(&fetch::pull(&handler.custody, decode(&head)?).await), Body::empty())) }.boxed()

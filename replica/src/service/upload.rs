@@ -1,27 +1,30 @@
 //! Receives large bodies, which must be on the disks of a majority before a log entry references them.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use holdfast_fragments::direct::{CopyReason, Fallback, PlanRequest, is_codable};
 use holdfast_wire::erasure::restore_allowance;
 use holdfast_wire::error::CallError;
+use holdfast_wire::heartbeat::{Heartbeat, STALLED_US};
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::request::Response;
 use holdfast_wire::service::Body;
-use holdfast_wire::transport::{PeerTarget, encode};
+use holdfast_wire::transport::{RemoteReplica, encode};
 use tokio::time::Instant;
 
 use super::{Handler, admission};
-use crate::blob::fanout::{self, FollowerRole, UploadForm};
+use crate::blob::fanout::{self, Fanout, FanoutFollower, FanoutOutcome, FollowerRole, UploadForm};
 use crate::custody::fetch::BlobQuery;
 use crate::custody::{holders, proof};
 use crate::erasure::direct::{self, DirectPlan};
 use crate::erasure::restore;
 use crate::group::{Holders, RaftGroup, quorum};
 use crate::task::members::keeps_up;
-use crate::task::slow_disk::STALLED_US;
+use crate::task::slow_disk::SPEEDUP_MIN;
 
 /// The path that takes a [`BlobQuery`] and deletes that blob unless an entry references it.
 pub const RECLAIM: &str = "/blob/reclaim";
@@ -41,39 +44,59 @@ pub async fn upload(handler: &Handler, id: GroupId, blob: BlobId, body: Body) ->
         return Err(CallError::NotLeader { leader: Some(leader.node.id) });
     }
 
-    let (membership, sets) = (group.membership().id, group.voter_sets());
+    let membership = group.membership().id;
+    let sets = group.voter_sets();
+    let followers = followers(handler, &group, &sets);
+    let (form, plan) = match fragments(handler, &group, &followers, body.len) {
+        Ok((form, plan)) => (form, Ok(plan)),
+        Err(reason) => (UploadForm::Copies { len: body.len }, Err(reason)),
+    };
+    let own = handler.member.id();
     if !group.leads() {
-        let leader = group.leader().filter(|leader| *leader != handler.member.id());
-        let heard = leader.is_some_and(|leader| handler.member.peer(leader).is_some());
-        if !(heard && sets.iter().any(|voters| voters.contains(&handler.member.id().0)) && has_healthy_disk(handler)) {
+        let leader = group.leader().filter(|leader| *leader != own);
+        let heartbeat = leader.and_then(|leader| handler.member.peer(leader));
+        // Fragments need this node's disk whichever node sends them.
+        let is_fit = heartbeat.is_some_and(|heartbeat| plan.is_ok() || !is_much_slower(handler, &heartbeat));
+        if !(is_fit && sets.iter().any(|voters| voters.contains(&own.0)) && has_room(handler)) {
             return Err(CallError::NotLeader { leader });
         }
     }
-    let (followers, majority) = (followers(handler, &group, &sets), quorum::enough(&sets));
-    let (form, plan) = match fragments(handler, &group, &followers, body.len) {
-        Some((form, plan)) => (form, Some(plan)),
-        None => (UploadForm::Copies { len: body.len }, None),
+
+    let voters: Vec<NodeId> = plan.as_ref().map(DirectPlan::voters).unwrap_or_default();
+    let is_suspect = |node: NodeId| handler.member.view().is_suspect(node, &voters, Instant::now());
+    let fanout = Fanout {
+        group: id,
+        id: blob,
+        form,
+        followers: &followers,
+        majority: quorum::enough(&sets),
+        is_suspect: &is_suspect,
     };
-    let (store, client, own) = (&handler.custody.blobs, handler.member.client(), handler.member.id());
-    let (mut nodes, len) =
-        fanout::receive(store, client, followers.clone(), own, id, blob, form, body.stream, majority).await?;
-    let query = BlobQuery { group: id, blob };
-    let is_complete = nodes.len() > followers.len() || PlantedBug::PutOnMajority.is_planted();
-    if plan.is_some() && !is_complete && !PlantedBug::FallbackSkipped.is_planted() {
-        direct::fell_back(&handler.erasure, id);
-        let deadline = Instant::now() + RESTORE_TIMEOUT + restore_allowance(len);
-        nodes = match restore::copies(&handler.erasure, query, len, &nodes, deadline).await {
-            Ok(restored) if quorum::is_quorum(&sets, &restored) => restored,
-            failed => {
-                fanout::discard(store, client, &followers, id, blob).await;
-                let reason = "too few replicas restored a copy of the blob".to_owned();
-                return Err(failed.err().unwrap_or(CallError::Unavailable { reason }));
-            }
-        };
+    let store = &handler.custody.blobs;
+    let FanoutOutcome { holders, len, left_out } = fanout::receive(store, &fanout, body.stream).await?;
+    let mut nodes: Vec<NodeId> = std::iter::once(own).chain(holders).collect();
+
+    let left_out = left_out.filter(|_| !PlantedBug::PutOnMajority.is_planted());
+    match (&plan, left_out) {
+        (Ok(_), None) => handler.erasure.outcomes.completed(id),
+        (Ok(_), Some(reason)) => {
+            let fallback = Fallback { group: id, blob, len, voters: voters.clone(), holders: nodes, reason };
+            nodes = match fall_back(handler, fallback).await {
+                Ok(restored) => restored,
+                Err(error) => {
+                    fanout::discard(store, &fanout).await;
+                    return Err(error);
+                }
+            };
+        }
+        (Err(Some(reason)), _) if is_codable(len) => handler.erasure.outcomes.copied(*reason),
+        (Err(_), _) => {}
     }
+
     if group.leads() {
+        let query = BlobQuery { group: id, blob };
         let holders = Holders { nodes: nodes.clone(), membership, counted: Instant::now() };
-        match plan.filter(|_| is_complete) {
+        match plan.ok().filter(|_| left_out.is_none()) {
             Some(plan) => admission::uploaded_fragments(handler, query, holders, len, plan.k, plan.seats),
             None => admission::uploaded(handler, query, holders, len),
         }
@@ -81,24 +104,63 @@ pub async fn upload(handler: &Handler, id: GroupId, blob: BlobId, body: Body) ->
     Ok(Response::Uploaded { holders: nodes })
 }
 
+/// Handles [`PLAN`](holdfast_fragments::direct::PLAN). A gateway that gets no plan sends the whole body to [`upload`],
+/// which counts the reason.
+pub fn plan(handler: &Handler, request: PlanRequest) -> Result<Option<DirectPlan>, CallError> {
+    let group = handler.member.group(request.group)?;
+    Ok(direct::plan(&handler.erasure, &group, Some(request.len)).ok())
+}
+
+/// Handles [`FALL_BACK`](holdfast_fragments::direct::FALL_BACK). The leader takes no gateway's word for the holders, so
+/// they are not recorded.
+pub async fn serve_fallback(handler: &Handler, fallback: Fallback) -> Result<Vec<NodeId>, CallError> {
+    handler.custody.blobs.count_dropped_followers(fallback.voters.len().saturating_sub(fallback.holders.len()));
+    if PlantedBug::PutOnMajority.is_planted() {
+        return Ok(fallback.holders);
+    }
+    fall_back(handler, fallback).await
+}
+
+/// Makes the holders of an incomplete upload replace their fragments by copies. Returns a majority that has done so.
+async fn fall_back(handler: &Handler, fallback: Fallback) -> Result<Vec<NodeId>, CallError> {
+    let Fallback { group, blob, len, voters, holders, reason } = fallback;
+    if PlantedBug::FallbackSkipped.is_planted() {
+        return Ok(holders);
+    }
+    handler.erasure.outcomes.fell_back(group, reason, Instant::now());
+
+    let deadline = Instant::now() + RESTORE_TIMEOUT + restore_allowance(len);
+    let restored = restore::copies(&handler.erasure, BlobQuery { group, blob }, len, &holders, deadline).await?;
+    if restored.len() > voters.len() / 2 {
+        Ok(restored)
+    } else {
+        Err(CallError::unavailable("too few replicas restored a copy of the blob"))
+    }
+}
+
 /// The form and plan of an upload of fragments, if the shard allows one and its seats are those of this node and
-/// `followers`.
+/// `followers`. The error is that of [`direct::plan`].
 fn fragments(
     handler: &Handler,
     group: &RaftGroup,
-    followers: &[(NodeId, PeerTarget, FollowerRole)],
+    followers: &[FanoutFollower],
     len: Option<u64>,
-) -> Option<(UploadForm, DirectPlan)> {
-    let len = len?;
+) -> Result<(UploadForm, DirectPlan), Option<CopyReason>> {
     let plan = direct::plan(&handler.erasure, group, len)?;
-    let nodes = std::iter::once(handler.member.id()).chain(followers.iter().map(|(node, ..)| *node));
-    let seats: Vec<_> = nodes.map(|node| plan.seats.get(&node).copied()).collect::<Option<_>>()?;
-    (seats.len() == plan.seats.len()).then_some((UploadForm::Fragments { len, k: plan.k, seats }, plan))
+    let len = len.ok_or(CopyReason::UnknownLength)?;
+
+    let nodes = std::iter::once(handler.member.id()).chain(followers.iter().map(|follower| follower.node));
+    let seats: Option<Vec<_>> = nodes.map(|node| plan.seats.get(&node).copied()).collect();
+    let seats = seats.ok_or(CopyReason::Moving)?;
+    if seats.len() < plan.seats.len() {
+        return Err(Some(CopyReason::VoterDown));
+    }
+    Ok((UploadForm::Fragments { len, k: plan.k, seats }, plan))
 }
 
 /// The nodes that get a copy: the voters and, while the shard moves, its future voters. A node that is known to be down
 /// is left out, because it would delay the upload. It fetches the blob when it is back.
-fn followers(handler: &Handler, group: &RaftGroup, sets: &[BTreeSet<u64>]) -> Vec<(NodeId, PeerTarget, FollowerRole)> {
+fn followers(handler: &Handler, group: &RaftGroup, sets: &[BTreeSet<u64>]) -> Vec<FanoutFollower> {
     let voters: BTreeSet<NodeId> = sets.iter().flatten().copied().map(NodeId).collect();
     let next = holders::next_voters(&handler.custody, group.id(), sets).unwrap_or_default();
     let view = handler.member.view();
@@ -116,15 +178,21 @@ fn followers(handler: &Handler, group: &RaftGroup, sets: &[BTreeSet<u64>]) -> Ve
         stalls: handler.member.peer(*node).is_some_and(|peer| u64::from(peer.load.sync_us) >= STALLED_US),
     };
     let living = voters.iter().chain(learners).filter(|node| handler.member.peer(**node).is_some());
-    living.filter_map(|node| Some((*node, handler.member.peers().target(*node)?, part(node)))).collect()
+    let follower = |node: &NodeId| {
+        let replica = RemoteReplica::new(handler.member.client().clone(), handler.member.peers().target(*node)?);
+        Some(FanoutFollower { node: *node, service: Arc::new(replica), role: part(node) })
+    };
+    living.filter_map(follower).collect()
 }
 
-/// Whether this node's disk has free space and is not slow. Otherwise a leader transfers its leaderships, and a
-/// follower redirects uploads to its leader.
-fn has_healthy_disk(handler: &Handler) -> bool {
-    handler.log.has_room(0).unwrap_or(false)
-        && handler.custody.blobs.check_space().is_ok()
-        && handler.health.slow_sync_us() == 0
+/// Whether this node's disks have free space. Otherwise a follower redirects uploads to its leader.
+fn has_room(handler: &Handler) -> bool {
+    handler.log.has_room(0).unwrap_or(false) && handler.custody.blobs.check_space().is_ok()
+}
+
+/// Whether this node's disk is slow and the leader's is not. If both are, a redirect would only add a network hop.
+fn is_much_slower(handler: &Handler, leader: &Heartbeat) -> bool {
+    u64::from(leader.load.sync_us) * SPEEDUP_MIN < handler.health.slow_sync_us()
 }
 
 /// Deletes a blob on this node and the other voters, unless an entry references it.

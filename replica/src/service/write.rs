@@ -192,6 +192,7 @@ async fn propose_blob(
         let coded = Command::CodedWrite(Box::new(CodedWrite { write: write.clone(), actor: actor.clone(), k, seats }));
         let proposed = group.propose_with(Some(permit), request, coded, ack, deadline).await?;
         if proposed.outcome != CommandOutcome::None {
+            handler.erasure.outcomes.committed(group.id());
             // An earlier attempt may have been committed as an ordinary write, for which fragments do not count.
             if ack == AckMode::All && !share::is_coded(group, blob.0) {
                 nodes.clear();

@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use holdfast_cluster::worker::{Activity, Next, Worker};
+use holdfast_wire::heartbeat::STALLED_US;
 use holdfast_wire::histogram::{BOUNDS, HistogramCounts};
 use holdfast_wire::id::NodeId;
 use tokio::time::Instant;
@@ -30,14 +31,12 @@ const WINDOW_SAMPLES: usize = 5;
 const SYNCS_MIN: u64 = 5;
 /// A disk is slow if its mean sync time exceeds this many microseconds, and [`SLOW_P99_US`] is exceeded too.
 pub const SLOW_MEAN_US: u64 = 50_000;
-/// A disk that reports this many microseconds may be about to count as hung. Even a slow one is better.
-pub const STALLED_US: u64 = 3_000_000;
 /// A separate blob disk is slow if its mean sync time exceeds this many microseconds.
 const SLOW_BLOB_MEAN_US: u64 = 1_000_000;
 /// A disk is treated as slow for this long after it last was.
 const SLOW_STATE_TTL: Duration = Duration::from_secs(60);
 /// The new leader's disk must be this many times faster.
-const SPEEDUP_MIN: u64 = 4;
+pub const SPEEDUP_MIN: u64 = 4;
 /// The delay before a failed leadership transfer is retried.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 

@@ -12,7 +12,7 @@ use super::{MemberView, NodeLoad, NodeView, RaftGroupView, clocks, is_alive, lea
 
 impl From<Load> for NodeLoad {
     fn from(load: Load) -> Self {
-        let Load { in_flight, cpu_millis, read_us, memory, disk_free, disk_total, sync_us, index_disk } = load;
+        let Load { in_flight, cpu_millis, read_us, memory, disk_free, disk_total, sync_us, index_disk, .. } = load;
         let (memory_bytes, disk_free_bytes, disk_total_bytes) = (memory, disk_free, disk_total);
         Self {
             in_flight,

@@ -23,9 +23,9 @@ const COUNTERS: &[Metric<NodeMetrics>] = &[
     ("holdfast_blob_repaired_total", "Corrupt blob copies repaired.", |m| m.blobs.repaired),
     ("holdfast_blob_refused_total", "Blobs rejected for lack of space.", |m| m.blobs.refused),
     ("holdfast_blob_followers_dropped_total", "Followers dropped from uploads.", |m| m.blobs.followers_dropped),
-    ("holdfast_blob_fragment_uploads_total", "Uploads stored as fragments.", |m| m.blobs.fragment_uploads),
+    ("holdfast_blob_fragment_uploads_total", "Uploads stored as fragments.", |m| m.uploads.coded),
     ("holdfast_blob_fragment_fallbacks_total", "Uploads of fragments that fell back to copies.", |m| {
-        m.blobs.fragment_fallbacks
+        m.uploads.fallbacks
     }),
     ("holdfast_lifecycle_objects_total", "Objects that lifecycle rules expired.", |m| m.lifecycle.objects),
     ("holdfast_lifecycle_versions_total", "Noncurrent versions that lifecycle rules removed.", |m| {
@@ -126,6 +126,11 @@ pub fn collect(page: &mut MetricsPage<'_>, nodes: &[(String, NodeMetrics)]) -> f
     for (name, help, read) in COUNTERS {
         page.counter(name, help, each().map(|(labels, metrics)| (labels, read(metrics))))?;
     }
+    let copied = nodes.iter().flat_map(|(node, metrics)| {
+        let by_reason = metrics.uploads.copied();
+        by_reason.map(|(reason, count)| (vec![("node", node.clone()), ("reason", reason.to_owned())], count))
+    });
+    page.counter("holdfast_blob_copied_uploads_total", "Uploads stored in copies despite erasure coding.", copied)?;
     for (name, help, read) in GAUGES {
         page.gauge(name, help, each().map(|(labels, metrics)| (labels, read(metrics))))?;
     }

@@ -3,11 +3,14 @@
 //! From the bottom up: [`format`] (the checksums of a copy), [`fragment`] (the code, and the checksums of a fragment),
 //! [`encode`] (from blocks to either file), [`peer`] (the requests to a blob's holders), [`assemble`] (reading a blob
 //! from whatever its holders have).
+//! [`fanout`] sends an upload to its holders, and [`direct`] describes the uploads that are sent as fragments.
 
 pub mod assemble;
 pub mod content;
+pub mod direct;
 pub mod encode;
 mod error;
+pub mod fanout;
 #[cfg(test)]
 mod fixtures;
 mod form;

@@ -3,6 +3,7 @@
 //! ```text
 //! length u32 LE | heartbeat | full | layout unchanged | custody | applied hashes | durable marks | may bootstrap
 //!               | quiescent groups | takes fragments | unreadable blobs | build | index disk
+//!               | takes unhashed | file findings | cluster format | blob writes, if there are any
 //! ```
 //! All but the length is postcard. Older releases end a record after the heartbeat or after `layout unchanged`, and
 //! ignore what follows.
@@ -29,6 +30,7 @@ use super::heartbeat_changes::Baseline;
 use crate::heartbeat::{AppliedHash, DurableMark, Heartbeat, Layout, Load};
 use crate::service::Body;
 use crate::shared_list::SharedList;
+use crate::trailing::OmittedField;
 
 /// The path of heartbeats.
 pub const HEARTBEATS: &str = "/heartbeats";
@@ -88,6 +90,7 @@ pub fn serve_heartbeats(head: &[u8], heartbeats: BoxStream<'static, Heartbeat>) 
             heartbeat.takes_unhashed,
             &heartbeat.files,
             heartbeat.cluster_format,
+            OmittedField(heartbeat.load.blob_writes),
         ));
         Ok([&((changes.len() + record.len()) as u32).to_le_bytes()[..], &changes, &record].concat().into())
     });
@@ -152,7 +155,8 @@ fn read_heartbeat(record: &[u8], before: Option<Arc<Layout>>) -> Option<Heartbea
     let (index_disk, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
     let (takes_unhashed, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
     let (files, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
-    let cluster_format = postcard::from_bytes(rest).unwrap_or_default();
+    let (cluster_format, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
+    let blob_writes = postcard::from_bytes(rest).unwrap_or_default();
     let layout = if layout_unchanged { before? } else { heartbeat.layout };
     Some(Heartbeat {
         full,
@@ -167,7 +171,7 @@ fn read_heartbeat(record: &[u8], before: Option<Arc<Layout>>) -> Option<Heartbea
         takes_unhashed,
         files,
         cluster_format,
-        load: Load { index_disk, ..heartbeat.load },
+        load: Load { index_disk, blob_writes, ..heartbeat.load },
         layout,
         ..heartbeat
     })
@@ -176,7 +180,7 @@ fn read_heartbeat(record: &[u8], before: Option<Arc<Layout>>) -> Option<Heartbea
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::heartbeat::{FileFindings, IndexDisk, NodeBuild, NodeInfo, UnreadableBlobs};
+    use crate::heartbeat::{FileFindings, IndexDisk, NodeBuild, NodeInfo, UnreadableBlobs, WriteLoad};
     use crate::id::{ClusterId, Epoch, GroupId, NodeId};
     use crate::placement::{GroupPlacement, HashRange, ShardMap};
 
@@ -298,7 +302,12 @@ mod tests {
         let finalized = Heartbeat { cluster_format: Some(5), ..newest.clone() };
         let record = records(&[], std::slice::from_ref(&finalized)).await.remove(0);
         assert_eq!(read_heartbeat(&record[4..record.len() - 2], None), Some(newest));
-        assert_eq!(read_heartbeat(&record[4..], None), Some(finalized));
+        assert_eq!(read_heartbeat(&record[4..], None).as_ref(), Some(&finalized));
+        let blob_writes = Some(WriteLoad { busy_ms: 1, bytes_per_second: 2 });
+        let writing = Heartbeat { load: Load { blob_writes, ..finalized.load }, ..finalized.clone() };
+        let record = records(&[], std::slice::from_ref(&writing)).await.remove(0);
+        assert_eq!(read_heartbeat(&record[4..record.len() - 3], None), Some(finalized));
+        assert_eq!(read_heartbeat(&record[4..], None), Some(writing));
 
         let (_, trailer): (Heartbeat, HeartbeatTrailer) = postcard::from_bytes(&record[4..]).unwrap();
         assert!(trailer.full && !trailer.layout_unchanged);

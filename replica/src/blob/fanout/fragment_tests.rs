@@ -141,8 +141,7 @@ async fn every_voter_stores_its_fragment() {
     for (rig, seat) in [&three.own, &three.followers[0].rig, &three.followers[1].rig].into_iter().zip(SEATS) {
         assert_has_fragment(rig, &data, seat).await;
     }
-    let stats = three.own.store.stats();
-    assert_eq!((stats.fragment_uploads, stats.fragment_fallbacks), (1, 0));
+    assert_eq!(three.own.store.stats().followers_dropped, 0);
     three.end().await;
 }
 
@@ -157,8 +156,7 @@ async fn a_majority_keeps_its_fragments_if_a_follower_fails_or_stalls() {
         assert_eq!(three.receive_as(fragments(len), body(&data, 100_000)).await, Ok((nodes(&[1, 2]), len as u64)));
         assert_has_fragment(&three.own, &data, SEATS[0]).await;
         assert_has_fragment(&three.followers[0].rig, &data, SEATS[1]).await;
-        let stats = three.own.store.stats();
-        assert_eq!((stats.fragment_uploads, stats.fragment_fallbacks), (0, 1));
+        assert_eq!(three.own.store.stats().followers_dropped, 1);
         three.end().await;
     }
 }

@@ -14,7 +14,7 @@ use tokio_util::task::TaskTracker;
 use super::super::peer::{self, FetchError};
 use super::super::tests::fixtures::{BlobTestNode, GROUP, Rig, body, bytes, client, read, until};
 use super::super::{BlobError, Damage};
-use super::{FollowerRole, UploadForm, receive};
+use super::{Fanout, FollowerRole, UploadForm, receive};
 use crate::task::repair::rebuild;
 
 pub const ID: BlobId = BlobId(0xabc << 100);
@@ -48,9 +48,12 @@ impl ThreeNodes {
         form: UploadForm,
         body: BoxStream<'static, Result<Bytes, CallError>>,
     ) -> Result<(Vec<NodeId>, u64), CallError> {
-        let targets = [0, 1].map(|n| (NodeId(n as u64 + 2), self.followers[n].target.clone(), self.roles[n]));
-        let receiving = receive(&self.own.store, &self.client, targets.into(), NodeId(1), GROUP, ID, form, body, 2);
-        tokio::time::timeout(Duration::from_secs(60), receiving).await.expect("an upload does not hang")
+        let followers = [0, 1].map(|n| self.followers[n].follower(&self.client, n, self.roles[n]));
+        let fanout = Fanout { group: GROUP, id: ID, form, followers: &followers, majority: 2, is_suspect: &|_| false };
+        let receiving = tokio::time::timeout(Duration::from_secs(60), receive(&self.own.store, &fanout, body));
+        let outcome = receiving.await.expect("an upload does not hang")?;
+        assert_eq!(outcome.left_out.is_some(), outcome.holders.len() < followers.len());
+        Ok(([&[NodeId(1)][..], &outcome.holders].concat(), outcome.len))
     }
 
     pub async fn kill(&mut self, n: usize) {

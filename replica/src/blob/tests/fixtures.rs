@@ -13,15 +13,16 @@ use futures::{FutureExt, StreamExt};
 use holdfast_wire::erasure::{CodeWidth, FragmentKind, Seat};
 use holdfast_wire::error::CallError;
 use holdfast_wire::handshake::{ClusterSecret, PeerIdentity};
-use holdfast_wire::id::{BlobId, GroupId};
+use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use holdfast_wire::seam::{Seams, SystemClock};
 use holdfast_wire::service::Body;
-use holdfast_wire::transport::{Client, IdentityProvider, PeerHandler, PeerTarget, serve};
+use holdfast_wire::transport::{Client, IdentityProvider, PeerHandler, PeerTarget, RemoteReplica, serve};
 use parking_lot::Mutex;
 use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::blob::fanout::{FanoutFollower, FollowerRole};
 use crate::blob::peer::{self, DROP, READ, WRITE, WRITE_FRAGMENT};
 use crate::blob::{BlobError, BlobOptions, BlobStore};
 use crate::erasure::assemble::{FRAGMENT, serve_fragment};
@@ -336,6 +337,12 @@ impl BlobTestNode {
         let handler = Arc::new(BlobTestHandler(rig.store.clone(), stalled.clone(), link.clone()));
         tasks.spawn(serve(listener, seams, ClusterSecret::new("secret"), Arc::new(NoIdentity), handler, stop.clone()));
         Self { rig, target, stop, stalled, link }
+    }
+
+    /// This node as the follower with this index. The sender is node 1.
+    pub fn follower(&self, client: &Client, index: usize, role: FollowerRole) -> FanoutFollower {
+        let service = Arc::new(RemoteReplica::new(client.clone(), self.target.clone()));
+        FanoutFollower { node: NodeId(index as u64 + 2), service, role }
     }
 }
 

@@ -10,6 +10,7 @@ use holdfast_wire::scrub::{ScrubCommand, ScrubState};
 
 use super::Host;
 use crate::blob::BlobStats;
+use crate::erasure::outcomes::UploadStats;
 use crate::index::engine::EngineStats;
 use crate::log::LogStats;
 use crate::node::usage::BucketMetrics;
@@ -21,6 +22,7 @@ pub struct NodeMetrics {
     pub heartbeat: Heartbeat,
     pub log: LogStats,
     pub blobs: BlobStats,
+    pub uploads: UploadStats,
     /// How long the syncs of blob files took.
     pub blob_sync_times: HistogramCounts,
     pub engine: EngineStats,
@@ -65,6 +67,7 @@ impl Host {
             heartbeat: handler.reporter.heartbeat(),
             log: handler.log.stats(),
             blobs: self.blobs().stats(),
+            uploads: handler.erasure.outcomes.stats(),
             blob_sync_times: self.blobs().sync_times(),
             engine: self.hosted.engine.stats(),
             apply_times: self.apply_times.counts(),

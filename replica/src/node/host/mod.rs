@@ -143,6 +143,7 @@ impl Host {
             divergence: reporter.divergence.clone(),
             marks: Arc::default(),
             uploads: Default::default(),
+            recounts: Default::default(),
             feeds: Arc::new(Feeds::new(member.clone(), config.changes_max, custody.blobs.clone())),
             lifecycle: Arc::default(),
             scrub,

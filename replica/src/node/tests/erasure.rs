@@ -13,7 +13,9 @@ use crate::custody::fetch::BlobQuery;
 use crate::custody::share;
 
 mod decay;
+mod load;
 mod overwritten;
+mod scatter;
 mod unreadable;
 
 const VOTERS: [usize; 3] = [1, 2, 3];
@@ -202,14 +204,14 @@ async fn a_disk_that_is_too_full_for_the_fallback_to_copies_fails_the_upload_wit
         let coded = CodedStand::coded(4).await;
         let (stand, bytes) = (&coded.stand, Bytes::from(vec![7; 200_000]));
         stand.isolate(3, true);
-        // Nodes 1 and 2 have their fragments by then, and the upload waits a second for node 3.
+        // Nodes 1 and 2 have their fragments by then, and the upload waits for node 3.
         let fill = async {
             sleep(Duration::from_millis(500)).await;
             let disk = &stand.cluster.disks[full];
             disk.set_capacity(disk.used() + 1000);
         };
         let (uploaded, ()) = tokio::join!(stand.cluster.upload_at(1, stand.bucket.id, &stand.key, &bytes), fill);
-        assert_eq!(stand.cluster.host(1).blobs().stats().fragment_fallbacks, 1, "node {full}");
+        assert_eq!(stand.cluster.host(1).metrics().uploads.fallbacks, 1, "node {full}");
         assert_eq!(uploaded, Err(CallError::NoSpace), "node {full}");
     }
 }

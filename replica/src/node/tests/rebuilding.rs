@@ -19,7 +19,7 @@ const OPERATION: Duration = Duration::from_millis(100);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A disk whose work on blobs waits in one queue.
-struct QueuedFiles(SimulatedFiles, mpsc::Sender<LaneJob>);
+pub(super) struct QueuedFiles(pub SimulatedFiles, pub mpsc::Sender<LaneJob>);
 
 impl Files for QueuedFiles {
     fn open(&self, path: &Path, how: OpenMode) -> io::Result<Arc<dyn File>> {

@@ -113,6 +113,16 @@ impl Cluster {
         }
     }
 
+    /// Makes all disks as fast as the fastest, or undoes that. Uploads begin as copies while one disk is much slower.
+    pub fn level_disks(&mut self, is_level: bool) {
+        let fastest_ms = (0..self.machines.len()).map(|at| self.setup.blob_ms(at)).min().filter(|_| is_level);
+        if self.slow {
+            for (at, machine) in self.machines.iter_mut().enumerate() {
+                machine.device.blob_ms = fastest_ms.unwrap_or_else(|| self.setup.blob_ms(at));
+            }
+        }
+    }
+
     /// The configuration of replica number `at`.
     pub fn node_config(&self, at: usize) -> NodeConfig {
         let (name, address) = peer(at);

@@ -9,7 +9,7 @@ use super::{ClusterAccess, JobContext};
 use crate::sim::archive::PendingWrite;
 use crate::sim::cluster::name;
 
-/// The pause between attempts. After a fallback, a shard takes only copies for several seconds.
+/// The pause between attempts. After repeated fallbacks, a shard takes only copies for several seconds.
 const ATTEMPT_INTERVAL: Duration = Duration::from_secs(1);
 
 impl JobContext {
@@ -20,6 +20,7 @@ impl JobContext {
         }
         // Otherwise the sync that hangs would often be that of a small blob.
         self.archive.pause(true);
+        self.with_cluster(|site| site.cluster.level_disks(true)).await;
         let before = self.with_cluster(|site| site.custody.history.paths.fallbacks).await;
         loop {
             let hanging = self.with_cluster(|site| {
@@ -40,6 +41,7 @@ impl JobContext {
             self.wait("fallback", "no upload of fragments has been committed as copies").await;
             sleep(ATTEMPT_INTERVAL).await;
         }
+        self.with_cluster(|site| site.cluster.level_disks(false)).await;
         self.archive.pause(false);
         self.conclude("fallback", "done");
     }
@@ -50,18 +52,20 @@ impl JobContext {
             if let Some(pending) = self.archive.upload_large().await {
                 let blob = pending.blob;
                 if self.with_cluster(move |site| site.custody.uploads.began_as_fragments(blob)).await {
+                    self.with_cluster(|site| site.cluster.level_disks(false)).await;
                     self.conclude("fragments in the PUT", "uploaded");
                     return pending;
                 }
                 self.archive.commit(pending).await;
             }
+            self.with_cluster(|site| site.cluster.level_disks(true)).await;
             self.wait("fragments in the PUT", "uploads fail, or are sent as copies").await;
             sleep(ATTEMPT_INTERVAL).await;
         }
     }
 }
 
-/// A voter of the first shard that leads no shard, and therefore receives no upload from a gateway.
+/// A voter of the first shard that leads no shard, and therefore relays no upload.
 fn follower_of_all_shards(site: &ClusterAccess<'_>) -> Option<usize> {
     let shards = site.custody.groups.keys().filter(|group| **group != GroupId::ROOT);
     let leaders: Vec<usize> = shards.filter_map(|shard| site.cluster.leader_of(*shard)).collect();

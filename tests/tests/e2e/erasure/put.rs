@@ -27,7 +27,6 @@ async fn a_put_stores_fragments_and_hides_a_voter_that_fails_during_it() {
         let victim = if cluster.leader(1, CHANGE_WITHIN).await? == 1 { 2 } else { 1 };
         let (paused, killed) = (body::make(100, 6 << 20), body::make(101, (6 << 20) + 1));
 
-        // After a fallback a node sends copies for a while, so the second upload goes through another node.
         until_put_as_fragments(cluster, &objects, 0).await?;
         interrupt(cluster, (0, victim), "paused", &paused, |cluster| cluster.node(victim).pause()).await?;
         cluster.node(victim).resume()?;

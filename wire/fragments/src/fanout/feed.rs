@@ -1,4 +1,4 @@
-//! The queue of chunks for one follower. The receiver of the upload fills it, and the connection drains it.
+//! The queue of chunks for one follower. The sender of the upload fills it, and the connection drains it.
 
 use std::collections::VecDeque;
 use std::pin::Pin;

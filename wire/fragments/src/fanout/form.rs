@@ -5,17 +5,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use holdfast_wire::erasure::{CodeWidth, FragmentKind, Seat};
 use holdfast_wire::frame::Frames;
-use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::transport::encode;
 use tokio::time::Instant;
 
 use super::feed::FeedSender;
-use crate::blob::error::BlobError;
-use crate::blob::format::BlobTrailer;
-use crate::blob::fragment::stripes::StripeCutter;
-use crate::blob::peer::{FragmentWriteHead, WRITE, WRITE_FRAGMENT, WriteHead};
-use crate::blob::store::BlobStore;
-use crate::blob::writer::{BlobWriter, CompleteBlob};
+use super::local::{CompleteFile, LocalFile};
+use crate::error::BlobError;
+use crate::format::BlobTrailer;
+use crate::fragment::stripes::StripeCutter;
+use crate::peer::{FragmentWriteHead, WRITE, WRITE_FRAGMENT, WriteHead};
 
 /// A slow client may take longer for a stripe than followers wait for data. They get an idle frame this often, as long as
 /// the client sends anything.
@@ -26,7 +24,7 @@ const IDLE_FRAME_INTERVAL: Duration = Duration::from_secs(1);
 pub enum UploadForm {
     /// Every node stores a copy.
     Copies { len: Option<u64> },
-    /// Every node stores a fragment. `seats` has this node's seat, and then that of each follower.
+    /// Every node stores a fragment. `seats` has the seat of the local file, if any, and then that of each follower.
     Fragments { len: u64, k: CodeWidth, seats: Vec<Seat> },
 }
 
@@ -48,41 +46,19 @@ impl UploadForm {
         }
     }
 
-    /// The path and the head of the request to the follower with this index.
-    pub(super) fn request(&self, follower: usize, blob: WriteHead) -> (&'static str, Bytes) {
+    /// The path and the head of the request to the follower with this index, of `count` followers.
+    pub(super) fn request(&self, follower: usize, count: usize, blob: WriteHead) -> (&'static str, Bytes) {
         match self {
             Self::Copies { .. } => (WRITE, encode(&blob)),
             Self::Fragments { len, k, seats } => {
-                let kind = FragmentKind { k: *k, seat: seats[follower + 1] };
+                let kind = FragmentKind { k: *k, seat: seats[seats.len() - count + follower] };
                 (WRITE_FRAGMENT, encode(&FragmentWriteHead { blob, len: *len, kind }))
-            }
-        }
-    }
-
-    /// Starts this node's file. The bytes are hashed only if a follower has an older release that demands it.
-    pub(super) fn begin(
-        &self,
-        store: &BlobStore,
-        group: GroupId,
-        id: BlobId,
-        is_hashed: bool,
-    ) -> Result<(BlobWriter, Distributor), BlobError> {
-        let frames = || if is_hashed { Frames::default() } else { Frames::unhashed() };
-        match self {
-            Self::Copies { .. } => Ok((store.create(group, id)?, Distributor::Copies(Box::new(frames())))),
-            Self::Fragments { len, k, seats } => {
-                let trailer = BlobTrailer { group, id, len: *len, created_ms: store.0.clock.unix_millis() };
-                let writer =
-                    BlobWriter::create_cut_fragment(&store.0, trailer, FragmentKind { k: *k, seat: seats[0] })?;
-                let cutter = Box::new(StripeCutter::new(trailer, *k, seats));
-                let frames = seats[1..].iter().map(|_| frames()).collect();
-                Ok((writer, Distributor::Fragments { cutter, frames, idled: Instant::now() }))
             }
         }
     }
 }
 
-/// Passes the body on to this node's writer and the followers' feeds.
+/// Passes the body on to the local file and the followers' feeds.
 pub(super) enum Distributor {
     Copies(Box<Frames>),
     Fragments {
@@ -95,10 +71,30 @@ pub(super) enum Distributor {
 }
 
 impl Distributor {
-    pub fn pass_on(&mut self, chunk: Bytes, own: &mut BlobWriter, feeds: &[FeedSender]) -> Result<(), BlobError> {
+    /// Frames that are not hashed end with a digest of the file's checksums. For copies, only a local file has that.
+    pub fn new(form: &UploadForm, blob: WriteHead, followers: usize, is_hashed: bool) -> Self {
+        let frames = || if is_hashed { Frames::default() } else { Frames::unhashed() };
+        match form {
+            UploadForm::Copies { .. } => Self::Copies(Box::new(frames())),
+            UploadForm::Fragments { len, k, seats } => {
+                let trailer = BlobTrailer { group: blob.group, id: blob.id, len: *len, created_ms: blob.created_ms };
+                let cutter = Box::new(StripeCutter::new(trailer, *k, seats));
+                Self::Fragments { cutter, frames: (0..followers).map(|_| frames()).collect(), idled: Instant::now() }
+            }
+        }
+    }
+
+    pub fn pass_on(
+        &mut self,
+        chunk: Bytes,
+        local: Option<&mut Box<dyn LocalFile>>,
+        feeds: &[FeedSender],
+    ) -> Result<(), BlobError> {
         match self {
             Self::Copies(frames) => {
-                own.push(&chunk);
+                if let Some(local) = local {
+                    local.push(&chunk);
+                }
                 if !feeds.is_empty() {
                     let frames = frames.data(chunk);
                     feeds.iter().for_each(|feed| feed.put(&frames));
@@ -106,7 +102,7 @@ impl Distributor {
             }
             Self::Fragments { cutter, frames, idled } => {
                 cutter.push(chunk)?;
-                deal(cutter, frames, own, feeds);
+                deal(cutter, frames, local, feeds);
                 if idled.elapsed() >= IDLE_FRAME_INTERVAL {
                     *idled = Instant::now();
                     feeds.iter().for_each(|feed| feed.put(&[Frames::idle()]));
@@ -117,33 +113,46 @@ impl Distributor {
     }
 
     /// Passes on what is left, and ends the feeds.
-    pub fn end(&mut self, mut own: BlobWriter, feeds: &[FeedSender]) -> Result<CompleteBlob, BlobError> {
-        let own = match self {
+    pub fn end(
+        &mut self,
+        mut local: Option<Box<dyn LocalFile>>,
+        feeds: &[FeedSender],
+    ) -> Result<Option<CompleteFile>, BlobError> {
+        let file = match self {
             Self::Copies(frames) => {
-                let own = own.complete()?;
-                let end = frames.end(own.digest());
+                let file = local.map(|local| local.complete(None)).transpose()?;
+                let end = frames.end(file.as_ref().map_or(0, |file| file.digest));
                 feeds.iter().for_each(|feed| feed.put(std::slice::from_ref(&end)));
-                own
+                file
             }
             Self::Fragments { cutter, frames, .. } => {
-                let mut footers = cutter.end()?;
-                deal(cutter, frames, &mut own, feeds);
-                let own = own.complete_with(footers.remove(0))?;
+                let mut footers = cutter.end()?.into_iter();
+                deal(cutter, frames, local.as_mut(), feeds);
+                let file = local.map(|local| local.complete(footers.next())).transpose()?;
                 for ((feed, frames), footer) in feeds.iter().zip(frames).zip(footers) {
                     feed.put(&frames.data(Bytes::copy_from_slice(footer.original())));
                     feed.put(&[frames.end(footer.digest())]);
                 }
-                own
+                file
             }
         };
         feeds.iter().for_each(FeedSender::end);
-        Ok(own)
+        Ok(file)
     }
 }
 
-fn deal(cutter: &mut StripeCutter, frames: &mut [Frames], own: &mut BlobWriter, feeds: &[FeedSender]) {
-    cutter.drain(|position, blocks| match position.checked_sub(1) {
-        None => blocks.iter().for_each(|block| own.push(block)),
-        Some(follower) => feeds[follower].put(&frames[follower].gathered(blocks)),
+fn deal(
+    cutter: &mut StripeCutter,
+    frames: &mut [Frames],
+    mut local: Option<&mut Box<dyn LocalFile>>,
+    feeds: &[FeedSender],
+) {
+    let first_follower = usize::from(local.is_some());
+    cutter.drain(|position, blocks| {
+        if let Some(follower) = position.checked_sub(first_follower) {
+            feeds[follower].put(&frames[follower].gathered(blocks));
+        } else if let Some(local) = &mut local {
+            blocks.iter().for_each(|block| local.push(block));
+        }
     });
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use holdfast_wire::error::CallError;
 use tokio::time::Instant;
 
+use super::patience::*;
 use super::state::*;
 
 fn ms(count: u64) -> Duration {
@@ -219,17 +220,6 @@ fn a_follower_that_does_not_answer_fails_the_upload_that_needs_it() {
     assert!(matches!(course.next(t), FanoutStep::Hold(_)));
     assert_eq!(course.next(t + RESPONSE_TIMEOUT), FanoutStep::Drop(1));
     assert!(matches!(course.next(t + RESPONSE_TIMEOUT), FanoutStep::Fail(_)));
-}
-
-#[test]
-fn a_straggler_gets_longer_if_its_fragment_is_needed() {
-    let (course, t) = three();
-    let mut course = course.for_fragments();
-    course.ended(t);
-    course.answered(0, Ok(()));
-    course.own_done();
-    assert_eq!(course.next(t), FanoutStep::Hold(t + FRAGMENT_GRACE_MIN));
-    assert_eq!(course.next(t + FRAGMENT_GRACE_MIN), FanoutStep::Done(vec![0]));
 }
 
 #[test]
