@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `sigv4` | the gateway acts on a request only if a second implementation finds its signature right |
 //! | `chunked` | a body comes out the same however it is split; a body that was tampered with leaves no object |
+//! | `chunk_decoder` | `aws-chunked` data is the same however it is split, and is what a second decoder finds |
 //! | `xml` | documents of any kind take bounded time and memory, and mean what a second reader reads |
 //! | `document` | a normalized XML document has the texts that a second reader finds in its bytes |
 //! | `router` | what the guard lets through is to s3s the operation, bucket and key that the guard named |
@@ -36,11 +37,11 @@
 //! | `ldap_dn` | a normalized name denotes the entry that a second reader finds, and can be read again |
 //! | `ldap_filter` | a name changes only the values of a search filter |
 //!
-//! These known and harmless deviations are not reported. s3s uses the last of several trailer signatures, ignores an
-//! unsigned trailer with another name, and ignores text after the digits of a chunk length. A tab in a signed header
-//! counts as a space, as in botocore. A DOCTYPE is ignored unless an entity is referenced. Damage in a part of the log
-//! that a later segment supersedes can go unnoticed at startup; nothing is missing then, and entries are verified when
-//! read.
+//! These known and harmless deviations are not reported. The gateway uses the last of several trailer signatures,
+//! ignores an unsigned trailer with another name, and ignores text after the digits of a chunk length. A tab in a
+//! signed header counts as a space, as in botocore. A DOCTYPE is ignored unless an entity is referenced. Damage in a
+//! part of the log that a later segment supersedes can go unnoticed at startup; nothing is missing then, and entries
+//! are verified when read.
 
 pub mod bounds;
 #[cfg(test)]

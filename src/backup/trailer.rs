@@ -3,9 +3,9 @@
 use bytes::{Bytes, BytesMut};
 use futures::StreamExt;
 use futures::stream::BoxStream;
+use ring::digest::{Context, SHA256};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use sha2::{Digest, Sha256};
 
 use super::BackupError;
 use super::store::{BackupStore, BackupStoreError};
@@ -15,10 +15,15 @@ const MARK: &[u8; 8] = b"HFSEAL1\n";
 pub const TRAILER: u64 = 48;
 
 /// Computes the trailer of streamed content.
-#[derive(Default)]
 pub struct TrailerHasher {
-    hash: Sha256,
+    hash: Context,
     len: u64,
+}
+
+impl Default for TrailerHasher {
+    fn default() -> Self {
+        Self { hash: Context::new(&SHA256), len: 0 }
+    }
 }
 
 impl TrailerHasher {
@@ -36,7 +41,7 @@ impl TrailerHasher {
     /// Returns the trailer for the bytes hashed so far.
     pub fn trailer(self) -> Bytes {
         let mut trailer = BytesMut::with_capacity(TRAILER as usize);
-        trailer.extend_from_slice(&self.hash.finalize());
+        trailer.extend_from_slice(self.hash.finish().as_ref());
         trailer.extend_from_slice(&self.len.to_le_bytes());
         trailer.extend_from_slice(MARK);
         trailer.freeze()

@@ -99,8 +99,8 @@ impl Chain {
     /// Decodes a body into its data and trailer value, or `None` if it is invalid. `hash` applies to a body that is not
     /// chunked.
     ///
-    /// No signature covers the spelling of a chunk length, the spaces around a trailer value, or its line endings. s3s
-    /// ignores text after a length's digits, and uses the last of several trailer signatures.
+    /// No signature covers the spelling of a chunk length, the spaces around a trailer value, or its line endings. The
+    /// gateway ignores text after a length's digits, and uses the last of several trailer signatures.
     pub fn decode(&self, body: &[u8], hash: &str) -> Option<(Vec<u8>, Option<String>)> {
         if self.mode == Mode::Hashed {
             return (sha256(body) == hash).then(|| (body.to_vec(), None));

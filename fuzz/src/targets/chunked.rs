@@ -1,19 +1,25 @@
 //! Bodies in every mode, with arbitrary chunks and network splits. Valid ones are stored unchanged. A modified one
-//! leaves no object, unless the reference decoder finds it equivalent.
+//! leaves no object, unless the reference decoder finds it equivalent. One target drives a whole gateway, and the other
+//! only its decoder.
 
 use arbitrary::Unstructured;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use holdfast_gateway_protocol::body::{AwsChunkedDecoder, ChunkFormat, IntakeError};
+use holdfast_gateway_protocol::sigv4::{self, SignatureChain, SigningScope};
+use http::HeaderMap;
 
 use super::sigv4::{scope, sign};
 use super::{Edit, one};
 use crate::second::chunked::{Chain, Mode};
 use crate::second::http::Request;
-use crate::second::sigv4::sha256;
+use crate::second::sigv4::{Scope, sha256};
 use crate::stand::{Answer, FuzzGateway};
 
 const TRAILER: &str = "x-amz-checksum-crc32";
+/// The decoder does not compare a trailer with the data.
+const CHECKSUM: &str = "AAAAAA==";
 
 /// CRC-32 (IEEE 802.3), computed bit by bit.
 fn crc32(bytes: &[u8]) -> String {
@@ -118,4 +124,71 @@ pub fn run(data: &[u8]) {
     judge(&whole);
     judge(&split);
     assert_eq!(whole.1.is_some(), split.1.is_some(), "it depends on how the network cut: {bytes:?}");
+}
+
+/// The data and the trailers that the gateway's decoder finds in `pieces`.
+fn decode(
+    format: ChunkFormat,
+    chain: &Chain,
+    len: u64,
+    pieces: &[&[u8]],
+) -> Result<(Vec<u8>, Option<HeaderMap>), IntakeError> {
+    let seconds = sigv4::unix_seconds(&chain.scope.time).expect("a valid time");
+    let date = sigv4::date(seconds as u64 * 1000).expect("a valid time");
+    let signatures =
+        SignatureChain::new(SigningScope::s3(&date, &chain.scope.region), &chain.scope.secret, &chain.seed);
+    let mut decoder = AwsChunkedDecoder::new(format, len, Some(signatures));
+
+    let mut data = Vec::new();
+    for piece in pieces {
+        let mut input = Bytes::copy_from_slice(piece);
+        while !input.is_empty() {
+            data.extend_from_slice(&decoder.step(&mut input)?.unwrap_or_default());
+            assert!(data.len() as u64 <= len, "more data was passed on than was declared");
+        }
+    }
+    Ok((data, decoder.finish()?))
+}
+
+pub fn run_decoder(data: &[u8]) {
+    let Ok(case) = case(&mut Unstructured::new(data)) else { return };
+    let Some(len) = (case.body.len() as u64).checked_add_signed(case.lie.into()) else { return };
+    let format = match case.mode {
+        Mode::Signed => ChunkFormat::Signed,
+        Mode::SignedTrailer => ChunkFormat::SignedWithTrailers,
+        Mode::UnsignedTrailer => ChunkFormat::UnsignedWithTrailers,
+        Mode::Hashed => return,
+    };
+    let scope = Scope { time: "20130524T000000Z".to_owned(), ..scope(0) };
+    let chain = Chain { mode: case.mode, scope, seed: sha256(b"seed"), trailer: TRAILER };
+
+    let intact = chain.encode(&cut(&case.body, &case.chunks), CHECKSUM);
+    let mut body = intact.clone();
+    case.edits.iter().for_each(|edit| edit.apply(&mut body));
+    let shown = String::from_utf8_lossy(&body);
+
+    let decoded = decode(format, &chain, len, &[&body[..]]);
+    assert_eq!(
+        decoded,
+        decode(format, &chain, len, &cut(&body, &case.cuts)),
+        "the result depends on the cuts: {shown}"
+    );
+    let Ok((bytes, trailers)) = decoded else {
+        assert!(body != intact || case.lie != 0, "an intact body was refused: {shown}");
+        return;
+    };
+    assert_eq!(bytes.len() as u64, len, "{shown}");
+
+    // Which trailers may follow is decided after the decoder, so the reference is asked only about the expected one.
+    let has_expected_trailers = match &trailers {
+        Some(trailers) => trailers.len() == 1 && trailers.get(TRAILER).is_some_and(|value| value == CHECKSUM),
+        None => !case.mode.trails(),
+    };
+    if has_expected_trailers {
+        let meant = chain.decode(&body, "").map(|(meant, _)| meant);
+        assert!(meant.as_ref() == Some(&bytes), "the reference does not find this data: {shown}");
+    } else {
+        assert!(body != intact, "the trailer was lost: {shown}");
+    }
+    assert!(case.mode == Mode::UnsignedTrailer || bytes == case.body, "signed data was changed: {shown}");
 }

@@ -72,8 +72,9 @@ const fn system(name: &'static str, run: fn(&[u8])) -> Target {
 }
 
 /// In the order in which they are run. The slowest is first, so that it does not run alone at the end.
-pub const TARGETS: [Target; 30] = [
+pub const TARGETS: [Target; 31] = [
     parser("mc", mc::run),
+    parser("chunk_decoder", chunked::run_decoder),
     parser("document", document::run),
     parser("footer", blob::run_footers),
     parser("identity", identity::run),

@@ -10,8 +10,8 @@ use std::borrow::Cow;
 use hmac::{Hmac, KeyInit, Mac};
 use http::{Method, Uri};
 use percent_encoding::percent_decode_str;
-use s3s_sigv4::{AmzDate, CredentialV4, Payload};
-use sha2::Sha256;
+use s3s_sigv4::{AmzDate, CredentialV4, EMPTY_STRING_SHA256_HASH, Payload};
+use sha2::{Digest, Sha256};
 use time::format_description::BorrowedFormatItem;
 use time::macros::format_description;
 use time::{OffsetDateTime, PrimitiveDateTime};
@@ -107,6 +107,45 @@ impl SigningKey {
         let mut mac = Hmac::<Sha256>::new_from_slice(&self.0).expect("HMAC accepts keys of any length");
         mac.update(signed.as_bytes());
         hex::decode(signature).is_ok_and(|signature| mac.verify_slice(&signature).is_ok())
+    }
+}
+
+/// The signatures of an `aws-chunked` body. Each covers the one before it, and the first covers that of the request.
+pub struct SignatureChain {
+    key: SigningKey,
+    /// The lines with the time and the scope, which every string to sign has.
+    scope: String,
+    /// The last signature that was verified, in lowercase hex.
+    previous: String,
+}
+
+impl SignatureChain {
+    /// `seed` is the request's signature, which must have been verified.
+    pub fn new(scope: SigningScope<'_>, secret: &str, seed: &str) -> Self {
+        let SigningScope { date, region, service } = scope;
+        let lines = format!("{}\n{}/{region}/{service}/aws4_request", date.fmt_iso8601(), date.fmt_date());
+        Self { key: scope.key(secret), scope: lines, previous: seed.to_ascii_lowercase() }
+    }
+
+    /// Whether `signature`, in hex, is that of the next chunk, whose data has this SHA-256.
+    pub(crate) fn verifies_chunk(&mut self, sha256: &[u8], signature: &[u8]) -> bool {
+        self.verifies("PAYLOAD", &format!("{EMPTY_STRING_SHA256_HASH}\n{}", hex::encode(sha256)), signature)
+    }
+
+    /// Whether `signature`, in hex, is that of the trailers, which are given as sorted lines of `name:value`.
+    pub(crate) fn verifies_trailers(&mut self, canonical: &str, signature: &[u8]) -> bool {
+        self.verifies("TRAILER", &hex::encode(Sha256::digest(canonical.as_bytes())), signature)
+    }
+
+    fn verifies(&mut self, kind: &str, hashes: &str, signature: &[u8]) -> bool {
+        let Ok(signature) = str::from_utf8(signature) else { return false };
+        let signed = format!("{ALGORITHM}-{kind}\n{}\n{}\n{hashes}", self.scope, self.previous);
+
+        let is_valid = self.key.verifies(&signed, signature);
+        if is_valid {
+            self.previous = signature.to_ascii_lowercase();
+        }
+        is_valid
     }
 }
 

@@ -3,7 +3,7 @@
 //! the client sent all of it.
 
 use holdfast_gateway_protocol::query;
-use holdfast_gateway_protocol::sigv4::{self, SigningScope};
+use holdfast_gateway_protocol::sigv4::{self, SignatureChain, SigningScope};
 use http::uri::PathAndQuery;
 use http::{HeaderMap, Method, Uri, Version, header};
 use s3s_sigv4::{AmzDate, AuthorizationV4, CredentialV4, Payload};
@@ -72,6 +72,14 @@ impl SignedHead {
     /// The payload hash that the request declared.
     pub fn payload_hash(&self) -> Option<&str> {
         self.header("x-amz-content-sha256")
+    }
+
+    /// The signatures that continue the one in the `Authorization` header; `None` if there is no such header.
+    pub(super) fn signature_chain(&self, secret: &str) -> Option<SignatureChain> {
+        let authorization = AuthorizationV4::parse(self.header("authorization")?).ok()?;
+        let date = AmzDate::parse(self.header("x-amz-date")?).ok()?;
+        let scope = SigningScope::of(&date, &authorization.credential);
+        Some(SignatureChain::new(scope, secret, authorization.signature))
     }
 
     /// Elements for the error document; none if the request is not signed in a way that can be explained.

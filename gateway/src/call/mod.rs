@@ -15,6 +15,7 @@ mod intent;
 mod invocation;
 mod notes;
 mod origin;
+mod payload;
 mod permit;
 
 use std::sync::{Arc, OnceLock};
@@ -29,6 +30,7 @@ use holdfast_wire::bucket_query::{BucketQuery, BucketSummary};
 use holdfast_wire::id::Seq;
 use http::{Extensions, Response};
 use parking_lot::{Mutex, MutexGuard};
+use s3s::auth::Credentials;
 use s3s::{S3Error, S3Result, s3_error};
 
 pub use self::caller::{ANONYMOUS, CallerIdentity, Federation, NamedPolicy, Policies, Provenance, named};
@@ -38,6 +40,7 @@ pub use self::intent::{Intent, ObjectName, Params, Tags, source_name, timestamp}
 pub use self::invocation::Invocation;
 pub use self::notes::{CallNotes, DeniedAction, IamNote, LateFailure};
 pub use self::origin::ClientOrigin;
+pub use self::payload::{HeldPayload, PayloadKind};
 pub use self::permit::AccessPermit;
 use crate::admission::Tenant;
 use crate::guard::hoisted::HoistedHeaders;
@@ -96,6 +99,7 @@ pub struct Call {
     pub entrance: Option<Arc<dyn Entrance>>,
     form: OnceLock<FormFields>,
     form_file: Mutex<Option<Box<LargeFormFile>>>,
+    payload: Mutex<Option<Box<HeldPayload>>>,
     document: OnceLock<String>,
 
     who: OnceLock<CallerIdentity>,
@@ -120,6 +124,7 @@ impl Call {
             entrance: None,
             form: OnceLock::new(),
             form_file: Mutex::default(),
+            payload: Mutex::default(),
             document: OnceLock::new(),
 
             who: OnceLock::new(),
@@ -154,6 +159,24 @@ impl Call {
 
     pub fn take_form_file(&self) -> Option<LargeFormFile> {
         self.form_file.lock().take().map(|file| *file)
+    }
+
+    /// Keeps the body of an upload for the handler, so that s3s does not hash it.
+    pub fn hold_payload(&self, payload: HeldPayload) {
+        *self.payload.lock() = Some(Box::new(payload));
+    }
+
+    /// Records the key with which s3s has verified the request's signature. Signed chunks are verified with the same.
+    pub fn signed_with(&self, credentials: Option<&Credentials>) {
+        if let Some(credentials) = credentials
+            && let Some(payload) = self.payload.lock().as_mut()
+        {
+            payload.signed_with(&self.head, credentials.secret_key.expose());
+        }
+    }
+
+    pub fn take_payload(&self) -> Option<HeldPayload> {
+        self.payload.lock().take().map(|payload| *payload)
     }
 
     /// The XML body, normalized for s3s.

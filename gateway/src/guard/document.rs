@@ -12,13 +12,14 @@ pub fn claim(operation: Operation, headers: &HeaderMap) -> Result<Option<Checksu
     if headers.get("content-md5").is_some_and(HeaderValue::is_empty) {
         return Err(invalid_digest());
     }
-    if operation.streams() {
-        return Ok(None);
-    }
     let declared = headers.get("x-amz-content-sha256").map(HeaderValue::as_bytes);
-    if declared.is_some_and(|declared| declared.starts_with(b"STREAMING-")) {
+    let is_chunked = declared.is_some_and(|declared| declared.starts_with(b"STREAMING-"));
+    if is_chunked && !matches!(operation, Operation::PutObject | Operation::UploadPart) {
         // S3 uses chunked encoding only for object content, and a document's checksum could not be verified here.
         return Err(GuardRefusal::not_implemented(RefusalCause::Head).with("Header", "x-amz-content-sha256"));
+    }
+    if operation.streams() {
+        return Ok(None);
     }
     let claim = match operation {
         // Its checksum headers describe the resulting object, not the document.
@@ -97,6 +98,7 @@ mod tests {
         assert_eq!(of(Operation::PutObject, &[("content-md5", "")]), Err("InvalidDigest"));
         let chunked = ("x-amz-content-sha256", "STREAMING-UNSIGNED-PAYLOAD-TRAILER");
         assert_eq!(of(Operation::DeleteObjects, &[chunked]), Err("NotImplemented"));
+        assert_eq!(of(Operation::Replicate, &[chunked]), Err("NotImplemented"));
         assert_eq!(of(Operation::UploadPart, &[chunked]), Ok(false));
     }
 }

@@ -14,7 +14,6 @@ use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 
 use super::completion::Completion;
-use super::last_chunk::LastChunk;
 use crate::admission::Pacer;
 use crate::front::BodyError;
 use crate::front::body::LimitedBody;
@@ -28,12 +27,9 @@ pub enum RequestBodyError {
     /// The document does not match the checksums in the headers.
     #[error("{0}")]
     Mismatch(ChecksumMismatch),
-    /// The server reads the document itself.
-    #[error("the XML request body is read by the gateway, not through this stream")]
+    /// The server reads the body itself.
+    #[error("the request body is read by the gateway, not through this stream")]
     Held,
-    /// A body of signed chunks ended without the final, empty chunk.
-    #[error("the request body ended before its final chunk")]
-    NoLastChunk,
 }
 
 /// How much of a request body was received.
@@ -144,42 +140,31 @@ impl BodyReport {
     }
 }
 
-/// Pieces up to this size are copied out of their read buffer. Otherwise a client that sends one byte at a time would
-/// pin a buffer for each byte.
+/// Pieces below this size are copied out of their read buffer. Otherwise a client that sends one byte at a time would
+/// pin a buffer for each byte. A full TLS record or HTTP/2 frame has exactly this size, and is not copied.
 const SMALL: usize = 16 << 10;
 
 /// Copies a small piece into an allocation of its own size.
 fn fitting(bytes: Bytes) -> Bytes {
-    if bytes.len() <= SMALL { Bytes::copy_from_slice(&bytes) } else { bytes }
+    if bytes.len() < SMALL { Bytes::copy_from_slice(&bytes) } else { bytes }
 }
 
 pub struct RequestBody {
     inner: LimitedBody,
     /// The checksums declared for a document, until they have been verified.
     claim: Option<ChecksumClaim>,
-    /// For a body of signed chunks, tracks whether the final chunk arrived.
-    last_chunk: Option<LastChunk>,
     report: BodyReport,
 }
 
 impl RequestBody {
     /// Wraps `inner`. A document, which has a limit, is kept whole, and ends in an error unless it matches `claim`.
-    pub fn new(
-        inner: LimitedBody,
-        max_bytes: Option<usize>,
-        claim: Option<ChecksumClaim>,
-        last_chunk: Option<LastChunk>,
-    ) -> (Self, BodyReport) {
+    pub fn new(inner: LimitedBody, max_bytes: Option<usize>, claim: Option<ChecksumClaim>) -> (Self, BodyReport) {
         let report = BodyReport::new(max_bytes);
-        (Self { inner, claim, last_chunk, report: report.clone() }, report)
+        (Self { inner, claim, report: report.clone() }, report)
     }
 
     /// Handles the end of the body.
     fn ended(&mut self) -> Result<(), RequestBodyError> {
-        if self.last_chunk.take().is_some_and(|last_chunk| !last_chunk.came()) {
-            self.report.set(BodyProgress::Broken);
-            return Err(RequestBodyError::NoLastChunk);
-        }
         self.report.ended(self.claim.take().as_ref())
     }
 }
@@ -199,9 +184,6 @@ impl Body for RequestBody {
             Poll::Ready(Some(Ok(frame))) => {
                 let frame = frame.map_data(fitting);
                 this.report.keep(frame.data_ref());
-                if let (Some(last_chunk), Some(bytes)) = (&mut this.last_chunk, frame.data_ref()) {
-                    last_chunk.moved(bytes);
-                }
                 if this.inner.is_end_stream()
                     && let Err(mismatch) = this.ended()
                 {
@@ -346,8 +328,8 @@ mod tests {
         let held = fitting(buffer.slice(..1));
         assert!(buffer.is_unique());
         assert_eq!(held, [7][..]);
-        let held = fitting(buffer.slice(..SMALL + 1));
+        let held = fitting(buffer.slice(..SMALL));
         assert!(!buffer.is_unique(), "a large one is not copied");
-        assert_eq!(held.len(), SMALL + 1);
+        assert_eq!(held.len(), SMALL);
     }
 }

@@ -10,13 +10,15 @@ use holdfast_gateway_protocol::{error_xml, xml};
 use holdfast_wire::context;
 use http::request::Parts;
 use http::{Request, Response, StatusCode, header};
+use http_body::Body as _;
 
 use super::body::{BodyReport, RequestBody, ResponseContent};
 use super::completion::Completion;
 use super::document::PendingDocument;
 use super::failure::{RequestFailure, explained, refuse};
+use super::placeholder::PlaceholderBody;
 use super::{GatewayShared, keep_alive, minio, partner, second_pass, watch};
-use crate::call::Call;
+use crate::call::{Call, HeldPayload, PayloadKind};
 use crate::form::FormRejection;
 use crate::front::Client;
 use crate::guard;
@@ -49,6 +51,7 @@ pub async fn dispatch(
         }
         Some(upload) => (None, s3s::Body::http_body(upload)),
     };
+    let body = hold_payload(call, body);
     parts.extensions.insert(call.clone());
     let reveals_absence = parts.extensions.get::<RevealsAbsence>().is_some();
     let body = match call.operation {
@@ -125,6 +128,18 @@ pub async fn dispatch(
         },
         Err(error) => refuse(&internal_error(call, &error), completion),
     }
+}
+
+/// Moves the body of an upload into `call` if it has to be verified or decoded, and returns the body for s3s.
+fn hold_payload(call: &Call, body: s3s::Body) -> s3s::Body {
+    if !matches!(call.operation, Operation::PutObject | Operation::UploadPart) {
+        return body;
+    }
+    let Some(kind) = PayloadKind::of(&call.head) else { return body };
+
+    let placeholder = PlaceholderBody::new(body.size_hint(), None);
+    call.hold_payload(HeldPayload::new(body, kind));
+    s3s::Body::http_body(placeholder)
 }
 
 /// Logs that s3s has produced no response, and returns the error for the client.

@@ -5,19 +5,17 @@
 //!  head ─▶ s3s: signature, access ─▶ "the body?" ─▶ read here ─▶ plain ─▶ s3s: the operation
 //! ```
 
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::{Context, Poll};
 
-use bytes::Bytes;
 use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use http::{StatusCode, header};
-use http_body::{Body, Frame, SizeHint};
+use http_body::Body;
 use http_body_util::BodyExt;
 
-use super::body::{BodyReport, RequestBody, RequestBodyError};
+use super::body::{BodyReport, RequestBody};
 use super::failure::client_body_error;
+use super::placeholder::PlaceholderBody;
 use crate::call::SignedHead;
 
 /// A document that has not been read yet.
@@ -30,7 +28,7 @@ impl PendingDocument {
     /// Keeps `upload` and returns a placeholder body that records any attempt to read it.
     pub fn new(upload: RequestBody) -> (Self, s3s::Body) {
         let asked = Arc::new(AtomicBool::new(false));
-        let placeholder = PlaceholderBody { asked: asked.clone(), size: upload.size_hint() };
+        let placeholder = PlaceholderBody::new(upload.size_hint(), Some(asked.clone()));
         (Self { upload, asked }, s3s::Body::http_body(placeholder))
     }
 
@@ -56,25 +54,5 @@ impl PendingDocument {
             ));
         }
         Ok(document)
-    }
-}
-
-/// The placeholder for a body that is read separately.
-struct PlaceholderBody {
-    asked: Arc<AtomicBool>,
-    size: SizeHint,
-}
-
-impl Body for PlaceholderBody {
-    type Data = Bytes;
-    type Error = RequestBodyError;
-
-    fn poll_frame(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, RequestBodyError>>> {
-        self.asked.store(true, Ordering::Release);
-        Poll::Ready(Some(Err(RequestBodyError::Held)))
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        self.size
     }
 }

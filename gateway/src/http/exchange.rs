@@ -20,7 +20,6 @@ use super::completion::Completion;
 use super::cross_origin::{cross_origin, preflight};
 use super::dispatch::dispatch;
 use super::failure::refuse;
-use super::last_chunk::LastChunk;
 use super::{GatewayShared, READY_PATH, host_style, minio};
 use crate::auth::slashes;
 use crate::call::{Call, CallerIdentity, SignedHead};
@@ -104,7 +103,7 @@ pub async fn answer(
                 let call = completion.call.insert(Arc::new(call)).clone();
                 let upload = incoming.map(|incoming| {
                     let body = LimitedBody::new(incoming, client.clone(), Some(admission.clone()), max_bytes);
-                    let (upload, body_report) = RequestBody::new(body, max_bytes, claim, LastChunk::of(&parts.headers));
+                    let (upload, body_report) = RequestBody::new(body, max_bytes, claim);
                     report = Some(body_report);
                     upload
                 });
@@ -116,6 +115,8 @@ pub async fn answer(
                     });
                     admission.run(handler).await
                 };
+                // A body that no handler has taken must not outlive the handler.
+                drop(call.take_payload());
                 let answer = handled.unwrap_or_else(|refusal| {
                     shared.metrics.refused(refusal.cause);
                     refuse(&refusal, &completion)

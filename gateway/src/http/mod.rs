@@ -19,9 +19,9 @@ mod failure;
 mod frontend;
 mod host_style;
 mod keep_alive;
-mod last_chunk;
 mod minio;
 mod partner;
+mod placeholder;
 mod second_pass;
 mod watch;
 

@@ -162,7 +162,7 @@ impl S3Service {
         };
         let purpose = RemotePurpose::Write(registered);
         let target = RemoteTarget { bucket, at, key: input.key.clone(), delete: None, copy: None, purpose };
-        let body = ClientBody { body: input.body.take(), len: input.content_length, trailers: None };
+        let body = ClientBody { body: input.body.take(), len: input.content_length };
         let response = self.execute(&call, target, body).boxed().await?;
         let text = |name: &str| response.headers().get(name).and_then(|value| value.to_str().ok());
         Ok(Some(S3Response::new(PutObjectOutput {

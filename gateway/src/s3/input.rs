@@ -1,7 +1,6 @@
 //! The parts of a parsed request that [dispatching](super::dispatch) reads or changes.
 
 use http::{Extensions, HeaderMap, HeaderName, Response, header};
-use s3s::TrailingHeaders;
 use s3s::dto::{
     CompleteMultipartUploadInput, CopyObjectInput, CreateMultipartUploadInput, DeleteObjectsInput, PutObjectInput,
     RenameObjectInput, StreamingBlob, UploadPartCopyInput, UploadPartInput,
@@ -16,7 +15,6 @@ pub const TEXT_HEADERS: [HeaderName; 4] =
 pub struct Withheld {
     /// The values of [`TEXT_HEADERS`] that are not ASCII.
     pub texts: [Option<String>; 4],
-    pub trailers: Option<TrailingHeaders>,
 }
 
 pub enum RoutedInput<'a> {
@@ -36,44 +34,38 @@ pub enum RoutedInput<'a> {
 pub struct RoutedRequest<'a> {
     pub input: RoutedInput<'a>,
     pub headers: &'a mut HeaderMap,
-    trailers: &'a mut Option<TrailingHeaders>,
 }
 
+/// The body that s3s passes on. It is a placeholder if the request has a [`HeldPayload`](crate::call::HeldPayload).
 #[derive(Default)]
 pub struct ClientBody {
     pub body: Option<StreamingBlob>,
     /// The declared length in bytes.
     pub len: Option<i64>,
-    pub trailers: Option<TrailingHeaders>,
 }
 
 /// A response extension with the rest of a [`ClientBody`] that is handed back.
 #[derive(Clone)]
-struct BodyFraming(Option<i64>, Option<TrailingHeaders>);
+struct BodyFraming(Option<i64>);
 
 impl ClientBody {
-    /// Wraps the body, with its signature checks, in a response for the server.
+    /// Wraps the body in a response for the server.
     pub fn handed_back(self) -> Response<s3s::Body> {
         let mut response = Response::new(self.body.map(s3s::Body::from).unwrap_or_default());
-        response.extensions_mut().insert(BodyFraming(self.len, self.trailers));
+        response.extensions_mut().insert(BodyFraming(self.len));
         response
     }
 
     /// The inverse of [`handed_back`](Self::handed_back).
     pub fn of(mut response: Response<s3s::Body>) -> Self {
-        let BodyFraming(len, trailers) = response.extensions_mut().remove().unwrap_or(BodyFraming(None, None));
-        Self { body: Some(response.into_body().into()), len, trailers }
+        let BodyFraming(len) = response.extensions_mut().remove().unwrap_or(BodyFraming(None));
+        Self { body: Some(response.into_body().into()), len }
     }
 }
 
 impl<'a> RoutedRequest<'a> {
     /// Also puts back whatever was [`Withheld`].
-    pub fn new(
-        mut input: RoutedInput<'a>,
-        headers: &'a mut HeaderMap,
-        trailers: &'a mut Option<TrailingHeaders>,
-        extensions: &Extensions,
-    ) -> Self {
+    pub fn new(mut input: RoutedInput<'a>, headers: &'a mut HeaderMap, extensions: &Extensions) -> Self {
         macro_rules! fields {
             ($input:ident) => {
                 Some([
@@ -93,12 +85,11 @@ impl<'a> RoutedRequest<'a> {
         if let Some(fields) = fields
             && let Some(withheld) = extensions.get::<Withheld>()
         {
-            trailers.clone_from(&withheld.trailers);
             for (field, text) in fields.into_iter().zip(&withheld.texts).filter(|(_, text)| text.is_some()) {
                 field.clone_from(text);
             }
         }
-        Self { input, headers, trailers }
+        Self { input, headers }
     }
 
     pub fn version(&mut self) -> Option<&mut String> {
@@ -114,6 +105,6 @@ impl<'a> RoutedRequest<'a> {
             RoutedInput::Part(part) => (part.body.take(), part.content_length),
             _ => (None, None),
         };
-        ClientBody { body, len, trailers: self.trailers.take() }
+        ClientBody { body, len }
     }
 }

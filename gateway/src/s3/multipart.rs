@@ -1,5 +1,7 @@
 //! Multipart uploads: create, upload a part, abort.
 
+use std::sync::Arc;
+
 use holdfast_cluster::router::RouteError;
 use holdfast_gateway_iam::ownership::Ownership;
 use holdfast_gateway_protocol::checksum;
@@ -25,7 +27,7 @@ use super::put::client_body;
 use super::request::{key, modes, part_number, raw_attributes, requester, upload_id};
 use super::upload_condition::UploadCondition;
 use crate::auth::key_use::key_user;
-use crate::call::Invocation;
+use crate::call::{Call, Invocation};
 
 /// The lower bits of an upload ID are random, so that no ID is ever used twice. The upper ones are the same in every
 /// attempt of a client's request.
@@ -185,7 +187,8 @@ pub async fn upload_part(
     s3.check_site_role(&bucket).await?;
     let upload = s3.stores.local.open_upload(&bucket, &key, id).await?;
     let claim = claim_of_part(claim, &upload)?;
-    let intake = client_body(input.body.take(), input.content_length, claim, req.trailing_headers.take())?;
+    let call = Call::of(&req.extensions).map(Arc::as_ref);
+    let intake = client_body(call, input.body.take(), input.content_length, claim)?;
     let seal = upload.attributes.seal.as_ref();
     let user = key_user(&req.extensions, bucket.name.as_str(), key.as_str());
     let answer = s3.stores.local.put_part(&bucket, modes, (&upload, number), customer.as_ref(), user, intake).await?;

@@ -1,5 +1,7 @@
 //! PutObject.
 
+use std::sync::Arc;
+
 use holdfast_gateway_protocol::body::{Intake, IntakeError};
 use holdfast_gateway_protocol::checksum::claim::ChecksumClaim;
 use holdfast_gateway_store::BYTES_MAX;
@@ -7,7 +9,7 @@ use holdfast_gateway_store::local::{NewObject, unexpected};
 use holdfast_wire::request::WriteOutcome;
 use s3s::dto::{PutObjectInput, PutObjectOutput, StreamingBlob};
 use s3s::stream::ByteStream;
-use s3s::{S3Request, S3Response, S3Result, TrailingHeaders, s3_error};
+use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::answer::{claimed_checksums, etag, set_checksum_and_kind, written};
 use super::encryption::{encryption_headers, new_object};
@@ -16,6 +18,7 @@ use super::lifecycle::ExpiryInputs;
 use super::request::{key, modes, raw_attributes, requester};
 use super::{S3Service, condition};
 use crate::auth::key_use::key_user;
+use crate::call::Call;
 
 /// A request extension: the content length is only an upper limit.
 #[derive(Clone, Copy)]
@@ -38,7 +41,8 @@ pub async fn object(s3: &S3Service, mut req: S3Request<PutObjectInput>) -> S3Res
     attributes.acl = acl;
 
     let claim = ChecksumClaim::new(input.content_md5.as_deref(), &claimed_checksums!(input), &req.headers)?;
-    let mut intake = client_body(input.body.take(), input.content_length, claim, req.trailing_headers.take())?;
+    let call = Call::of(&req.extensions).map(Arc::as_ref);
+    let mut intake = client_body(call, input.body.take(), input.content_length, claim)?;
     intake.may_be_shorter = req.extensions.get::<MayBeShorter>().is_some();
     let expires = ExpiryInputs::of(&bucket, intake.len, &attributes.tags);
     let new = NewObject { key: &key, condition, owner, attributes };
@@ -60,13 +64,19 @@ pub async fn object(s3: &S3Service, mut req: S3Request<PutObjectInput>) -> S3Res
     Ok(written(output, seq, answer.ack))
 }
 
-/// A client's body of known length.
+/// A client's body of known length. If `call` holds the payload, `body` is only its placeholder.
 pub fn client_body(
+    call: Option<&Call>,
     body: Option<StreamingBlob>,
     content_length: Option<i64>,
     claim: ChecksumClaim,
-    trailers: Option<TrailingHeaders>,
 ) -> S3Result<Intake> {
+    let payload = call.and_then(Call::take_payload);
+    let content_length = match &payload {
+        Some(payload) => payload.content_length(content_length)?,
+        None => content_length,
+    };
+
     let body = body.unwrap_or_else(|| StreamingBlob::from_bytes(bytes::Bytes::new()));
     let len = match content_length {
         Some(len) => u64::try_from(len).map_err(|_| s3_error!(InvalidArgument, "Content-Length cannot be negative"))?,
@@ -78,5 +88,9 @@ pub fn client_body(
     if len > BYTES_MAX {
         return Err(IntakeError::TooLarge.into());
     }
-    Ok(Intake::of_client(body, len, claim, trailers))
+
+    Ok(match payload {
+        Some(payload) => payload.into_intake(len, claim),
+        None => Intake::of_client(body, len, claim, None),
+    })
 }

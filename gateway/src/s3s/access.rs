@@ -23,6 +23,7 @@ pub async fn admit(access: &AccessChecker, cx: &mut S3AccessContext<'_>) -> S3Re
     if call.is_admitted() {
         return Ok(());
     }
+    call.signed_with(cx.credentials());
     let bucket = || (cx.s3_path().get_bucket_name().unwrap_or_default(), "");
     let named = cx.s3_path().as_object().unwrap_or_else(bucket);
     access.admit(&call, cx.credentials().map(|credentials| credentials.access_key.as_str()), named).await

@@ -45,8 +45,7 @@ macro_rules! operations {
                     let call = Call::of(&req.extensions).cloned();
                     if let Some(call) = &call {
                         let input = operations!(@ input req $($routed)?);
-                        let (headers, trailers) = (&mut req.headers, &mut req.trailing_headers);
-                        let request = RoutedRequest::new(input, headers, trailers, &req.extensions);
+                        let request = RoutedRequest::new(input, &mut req.headers, &req.extensions);
                         match self.dispatch(call, request).await? {
                             Dispatched::Local => {}
                             Dispatched::Proxied(response) => return outcome::leave_with(call, response).await,

@@ -15,8 +15,6 @@ use crate::iam::Iam;
 use crate::sts::Sts;
 
 const MAX_PUT: u64 = 5 << 30;
-/// A signed chunk is held whole until its signature is checked; SDKs send at most a few hundred KiB.
-const MAX_SIGNED_CHUNK: usize = 16 << 20;
 
 /// The components of the S3 service.
 pub struct ProtocolConfig {
@@ -42,7 +40,6 @@ impl ProtocolConfig {
         rules.post_object_max_file_size = MAX_PUT;
         // s3s gets a document that has passed our limits. Normalization can turn one byte into the six of `&quot;`.
         rules.xml_max_body_size = 6 * COMPLETION_BYTES;
-        rules.aws_chunked_stream_max_chunk_size = MAX_SIGNED_CHUNK;
         // The form that s3s receives has passed our own limits, and contains renamed fields twice.
         rules.form_max_fields_size = 2 * FORM_BYTES;
         rules.form_max_field_size = 4 * FORM_FIELD_BYTES;

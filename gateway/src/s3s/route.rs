@@ -2,8 +2,8 @@
 //! those for the change feed, those of another site, and those with UTF-8 in a system header. A request for the feed is
 //! only authorized here, and that of another site only hands back its body; the server then runs them.
 //!
-//! s3s rejects such a header only after it has consumed the body. So it is first made to hand back the body, wrapped in
-//! its signature checks, and is then called again without the header.
+//! s3s rejects such a header only after it has consumed the body. So it is first made to hand back the body, and is
+//! then called again without the header.
 
 use std::sync::Arc;
 
@@ -53,7 +53,7 @@ pub fn second_pass(call: &Call, response: &mut Response<Body>) -> Option<Request
     for (name, _) in TEXT_HEADERS.iter().zip(&withheld.texts).filter(|(_, text)| text.is_some()) {
         headers.remove(name);
     }
-    // The body has been decoded.
+    // The length is that of the decoded body.
     for name in ["x-amz-content-sha256", "x-amz-decoded-content-length", "content-length"] {
         headers.remove(name);
     }
@@ -89,6 +89,7 @@ impl S3Route for Routes {
         let head = call.head.parts();
         let [bucket, key] =
             [guard::bucket(&head, &self.domains), guard::key(&head, &self.domains)].map(Option::unwrap_or_default);
+        call.signed_with(req.credentials.as_ref());
         let access_key = req.credentials.as_ref().map(|credentials| credentials.access_key.as_str());
         self.access.admit(&call, access_key, (&bucket, &key)).await?;
         if call.operation.watches() {
@@ -106,7 +107,7 @@ impl S3Route for Routes {
         let texts = TEXT_HEADERS.map(|name| non_ascii(&head.headers, &name).map(str::to_owned));
         let mut response = S3Response::new(req.input);
         response.headers.extend(req.headers.remove(header::CONTENT_LENGTH).map(|len| (header::CONTENT_LENGTH, len)));
-        response.extensions.insert(Withheld { texts, trailers: req.trailing_headers });
+        response.extensions.insert(Withheld { texts });
         Ok(response)
     }
 }

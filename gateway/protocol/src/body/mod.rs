@@ -2,18 +2,20 @@
 //! client declared.
 //!
 //! ```text
-//! client ──chunk──▶ Intake ──chunk──▶ router (streamed to a replica) or one buffer (small bodies)
-//!                     └──chunk──▶ hashing: MD5 and one checksum
+//! client ──▶ source ──▶ Intake ──chunk──▶ router (streamed to a replica) or one buffer (small bodies)
+//!        (aws-chunked)    └──chunk──▶ hashing: MD5, one checksum, and a signed SHA-256
 //! ```
 //!
-//! The stream that the router sees ends only after the length, MD5, checksum and trailers have been verified. If they
-//! do not match, it ends with [`CallError::Aborted`] and no replica keeps what it received. Cost: streamed bodies are
-//! not copied, and small ones that arrive in several chunks are copied once. Each byte is hashed with MD5 and one
-//! checksum, on a separate task if the body is long and a thread is free. Long bodies share the work of MD5 through a
-//! [`HashPool`].
+//! The stream that the router sees ends only after the signatures, length, SHA-256, MD5, checksum and trailers have
+//! been verified. If they do not match, it ends with [`CallError::Aborted`] and no replica keeps what it received.
+//! Cost: streamed bodies are not copied, and small ones that arrive in several chunks are copied once. The bytes are
+//! hashed on a separate task if the body is long and a thread is free. Long bodies share the work of MD5 and SHA-256
+//! through a [`HashPool`].
 
+mod chunked;
 mod hashing;
 mod pool;
+mod source;
 
 use std::error::Error as StdError;
 use std::sync::Arc;
@@ -24,14 +26,13 @@ use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt};
 use holdfast_wire::error::CallError;
 use holdfast_wire::object::Checksum;
-use holdfast_wire::planted::PlantedBug;
 use parking_lot::Mutex;
-use s3s::stream::aws_chunked_stream::AwsChunkedStreamError;
-use s3s::stream::upload_stream::UploadStreamError;
-use s3s::{BodySizeLimitExceeded, TrailingHeaders};
+use s3s::BodySizeLimitExceeded;
 
-use self::hashing::{Digests, Hashing};
+pub use self::chunked::{AwsChunkedDecoder, ChunkFormat};
+use self::hashing::{BodyHashes, Digests, Hashing};
 pub use self::pool::HashPool;
+use self::source::BodySource;
 use crate::checksum::claim::{ChecksumClaim, ChecksumMismatch};
 use crate::refusal::GuardRefusal;
 
@@ -69,26 +70,6 @@ impl IntakeError {
     pub fn of_stream(error: &(dyn StdError + 'static)) -> Self {
         let mut next = Some(error);
         while let Some(error) = next {
-            if let Some(error) = error.downcast_ref::<UploadStreamError>() {
-                match error {
-                    UploadStreamError::Sha256Mismatch => return Self::Sha256,
-                    UploadStreamError::LengthMismatch | UploadStreamError::Incomplete => return Self::Incomplete,
-                    UploadStreamError::Underlying(_) => {}
-                }
-            }
-            if let Some(error) = error.downcast_ref::<AwsChunkedStreamError>() {
-                match error {
-                    AwsChunkedStreamError::SignatureMismatch => return Self::Signature,
-                    AwsChunkedStreamError::ChunkDataTooLarge(..) => return Self::TooLarge,
-                    AwsChunkedStreamError::FormatError
-                    | AwsChunkedStreamError::Incomplete
-                    | AwsChunkedStreamError::LengthMismatch
-                    | AwsChunkedStreamError::ChunkMetaTooLarge(..)
-                    | AwsChunkedStreamError::TrailersTooLarge(..)
-                    | AwsChunkedStreamError::TooManyTrailerHeaders(..) => return Self::Incomplete,
-                    AwsChunkedStreamError::Underlying(_) => {}
-                }
-            }
             if let Some(refusal) = error.downcast_ref::<GuardRefusal>() {
                 return Self::Refused(Box::new(refusal.clone()));
             }
@@ -117,58 +98,72 @@ pub struct ReceivedBody {
     pub checksum: Checksum,
 }
 
-/// An incoming body and the properties that it must have.
+/// What `x-amz-content-sha256` requires of a client's body.
+pub enum PayloadCheck {
+    /// The body has this SHA-256.
+    Sha256([u8; 32]),
+    /// The body is `aws-chunked`.
+    Chunks(Box<AwsChunkedDecoder>),
+}
+
+/// An incoming body and the properties that it must have. Every way to read it verifies them before it reports the end.
 pub struct Intake {
-    /// The bytes; errors are those of [`IntakeError::of_stream`].
-    pub bytes: BoxStream<'static, Result<Bytes, IntakeError>>,
+    source: BodySource,
+    signed_hash: Option<[u8; 32]>,
     /// The declared length in bytes.
     pub len: u64,
     /// Whether `len` is only an upper limit, as for a file that other fields of a form may follow.
     pub may_be_shorter: bool,
     /// The checksums that the client declared.
     pub claim: ChecksumClaim,
-    /// Holds the trailers once the body has been read.
-    pub trailers: Option<TrailingHeaders>,
 }
 
 impl Intake {
     /// Wraps a client's request body.
-    pub fn of_client<S, E>(body: S, len: u64, claim: ChecksumClaim, trailers: Option<TrailingHeaders>) -> Self
+    pub fn of_client<S, E>(body: S, len: u64, claim: ChecksumClaim, check: Option<PayloadCheck>) -> Self
     where
         S: Stream<Item = Result<Bytes, E>> + Send + 'static,
         E: Into<Box<dyn StdError + Send + Sync>>,
     {
-        let bytes = body.map(|chunk| chunk.map_err(|error| IntakeError::of_stream(&*error.into())));
-        let unheard = |chunk: &Result<_, IntakeError>| !matches!(chunk, Err(IntakeError::Signature));
-        let bytes = match PlantedBug::TrailerUnsigned.is_planted() {
-            true => bytes.filter(move |chunk| ready(unheard(chunk))).boxed(),
-            false => bytes.boxed(),
+        let bytes = body.map(|chunk| chunk.map_err(|error| IntakeError::of_stream(&*error.into()))).boxed();
+        let (signed_hash, decoder) = match check {
+            None => (None, None),
+            Some(PayloadCheck::Sha256(hash)) => (Some(hash), None),
+            Some(PayloadCheck::Chunks(decoder)) => (None, Some(*decoder)),
         };
-        Self { bytes, len, may_be_shorter: false, claim, trailers }
+        Self { source: BodySource::new(bytes, decoder), signed_hash, len, may_be_shorter: false, claim }
     }
 
     /// Wraps the source object of a copy.
     pub fn of_source(body: BoxStream<'static, Result<Bytes, CallError>>, len: u64, claim: ChecksumClaim) -> Self {
         let bytes = body.map(|chunk| chunk.map_err(IntakeError::Source)).boxed();
-        Self { bytes, len, may_be_shorter: false, claim, trailers: None }
+        Self { source: BodySource::new(bytes, None), signed_hash: None, len, may_be_shorter: false, claim }
     }
 
-    fn verify_body(&self, len: u64, md5: &[u8], value: &[u8]) -> Result<ReceivedBody, IntakeError> {
+    /// Whether the request declares the SHA-256 of the whole body.
+    pub fn has_signed_hash(&self) -> bool {
+        self.signed_hash.is_some()
+    }
+
+    fn verify_body(&self, len: u64, hashes: &BodyHashes) -> Result<ReceivedBody, IntakeError> {
         if len != self.len && !self.may_be_shorter {
             return Err(IntakeError::Incomplete);
         }
-        let trailers = self.trailers.as_ref().and_then(TrailingHeaders::take);
-        let checksum = self.claim.judge(md5, value, trailers.as_ref())?;
-        Ok(ReceivedBody { len, etag: hex::encode(md5), checksum })
+        if self.has_signed_hash() && hashes.sha256 != self.signed_hash {
+            return Err(IntakeError::Sha256);
+        }
+        let checksum = self.claim.judge(&hashes.md5, &hashes.checksum, self.source.trailers())?;
+        Ok(ReceivedBody { len, etag: hex::encode(hashes.md5), checksum })
     }
 
     /// Reads the whole body into one buffer. Only for small bodies.
     pub async fn collect(mut self) -> Result<(Bytes, ReceivedBody), IntakeError> {
-        let mut digests = Digests::new(self.claim.algorithm(), None);
+        self.source.stop_withholding();
+        let mut digests = Digests::new(self.claim.algorithm(), self.has_signed_hash(), None);
         let mut first = Bytes::new();
         let mut all = BytesMut::new();
         let mut len = 0;
-        while let Some(chunk) = self.bytes.next().await.transpose()? {
+        while let Some(chunk) = self.source.next().await? {
             len += chunk.len() as u64;
             if len > self.len {
                 return Err(IntakeError::Incomplete);
@@ -184,28 +179,37 @@ impl Intake {
                 (_, false) => all.extend_from_slice(&chunk),
             }
         }
-        let (md5, value) = digests.finish().await.ok_or(IntakeError::Incomplete)?;
-        let received = self.verify_body(len, &md5, &value)?;
+        let hashes = digests.finish().await.ok_or(IntakeError::Incomplete)?;
+        let received = self.verify_body(len, &hashes)?;
         Ok((if all.is_empty() { first } else { all.freeze() }, received))
     }
 
     /// Reads and verifies the whole body without keeping it.
     pub async fn digest(self) -> Result<ReceivedBody, IntakeError> {
-        let (stream, verification) = self.stream();
+        let (stream, verification) = self.stream_in(None);
         stream.for_each(|_| ready(())).await;
         verification.take().unwrap_or(Err(IntakeError::Incomplete))
     }
 
-    /// Returns the body as a stream for the router, and a handle that holds the result of the verification once the
-    /// stream has ended.
+    /// Returns the body as a stream, and a handle that holds the result of the verification once the stream has ended.
+    /// The data of a signed chunk is withheld until its signature has been verified.
     pub fn stream(self) -> (BoxStream<'static, Result<Bytes, CallError>>, Verification) {
-        self.stream_in(None)
+        self.verifying_stream(None)
     }
 
-    /// Like [`Self::stream`], but a long body is hashed together with the others in `pool`.
-    pub fn stream_in(self, pool: Option<&HashPool>) -> (BoxStream<'static, Result<Bytes, CallError>>, Verification) {
+    /// Like [`Self::stream`], for a reader that commits nothing before the stream has ended without an error. No data
+    /// is withheld, and a long body is hashed together with the others in `pool`.
+    pub fn stream_in(
+        mut self,
+        pool: Option<&HashPool>,
+    ) -> (BoxStream<'static, Result<Bytes, CallError>>, Verification) {
+        self.source.stop_withholding();
+        self.verifying_stream(pool)
+    }
+
+    fn verifying_stream(self, pool: Option<&HashPool>) -> (BoxStream<'static, Result<Bytes, CallError>>, Verification) {
         let verification = Verification(Arc::new(Mutex::new(None)));
-        let hashing = Hashing::new(self.claim.algorithm(), self.len, pool);
+        let hashing = Hashing::new(self.claim.algorithm(), self.has_signed_hash(), self.len, pool);
         let state = VerifyingStream { intake: self, passed: 0, hashing, verification: verification.clone() };
         let stream = stream::unfold(Some(state), |state| async move { state?.next().await }).boxed();
         (stream, verification)
@@ -239,7 +243,7 @@ struct VerifyingStream {
 impl VerifyingStream {
     async fn next(mut self) -> Option<(Result<Bytes, CallError>, Option<Self>)> {
         self.hashing.ready().await;
-        let error = match self.intake.bytes.next().await {
+        let error = match self.intake.source.next().await.transpose() {
             Some(Ok(chunk)) => {
                 self.passed += chunk.len() as u64;
                 if self.passed <= self.intake.len {
@@ -251,7 +255,7 @@ impl VerifyingStream {
             Some(Err(error)) => error,
             None => {
                 let judged = match self.hashing.finish().await {
-                    Some((md5, value)) => self.intake.verify_body(self.passed, &md5, &value),
+                    Some(hashes) => self.intake.verify_body(self.passed, &hashes),
                     None => Err(IntakeError::Incomplete),
                 };
                 match judged {
@@ -273,7 +277,9 @@ mod tests {
     use holdfast_wire::object::ChecksumAlgorithm;
     use holdfast_wire::seam::scheduler;
     use http::HeaderMap;
+    use sha2::{Digest, Sha256};
 
+    use super::chunked::tests::{LEN, SIGNED};
     use super::hashing::INLINE_HASH_MAX;
     use super::*;
     use crate::checksum::{encode, of};
@@ -353,14 +359,70 @@ mod tests {
         }
     }
 
+    #[tokio::test]
+    async fn a_signed_hash_is_verified_however_the_body_is_read() {
+        let pool = HashPool::default();
+        for len in [0, 100, INLINE_HASH_MAX as usize + 1] {
+            let body = Bytes::from(vec![7; len]);
+            let right: [u8; 32] = Sha256::digest(&body).into();
+            for algorithm in [ChecksumAlgorithm::Crc32, ChecksumAlgorithm::Md5, ChecksumAlgorithm::Sha256] {
+                let checksum = encode(&of(algorithm, &body));
+                for (hash, expected) in [(right, Ok(checksum)), ([0; 32], Err(IntakeError::Sha256))] {
+                    let intake = || {
+                        let pieces = stream::iter([Ok::<_, std::io::Error>(body.clone())]);
+                        let claim = ChecksumClaim::NONE.or(algorithm);
+                        Intake::of_client(pieces, len as u64, claim, Some(PayloadCheck::Sha256(hash)))
+                    };
+                    let collected = intake().collect().await.map(|(_, received)| received);
+                    let (stream, verification) = intake().stream_in(Some(&pool));
+                    let pieces: Vec<_> = stream.collect().await;
+
+                    assert_eq!(pieces.iter().all(Result::is_ok), expected.is_ok());
+                    for outcome in [collected, streamed(intake()).await.1, verification.take().unwrap()] {
+                        assert_eq!(outcome.map(|received| received.checksum.value), expected, "{len} {algorithm:?}");
+                    }
+                }
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn only_a_reader_that_waits_for_the_end_gets_data_before_its_signature() {
+        let intake = |body: &str| {
+            let pieces: Vec<_> = body.as_bytes().chunks(500).map(Bytes::copy_from_slice).collect();
+            let check = PayloadCheck::Chunks(Box::new(SIGNED.decoder(LEN)));
+            let pieces = stream::iter(pieces).map(Ok::<_, std::io::Error>);
+            Intake::of_client(pieces, LEN as u64, ChecksumClaim::NONE, Some(check))
+        };
+        let passed = |pieces: &[Result<Bytes, CallError>]| pieces.iter().flatten().map(Bytes::len).sum::<usize>();
+
+        let (pieces, outcome) = streamed(intake(&SIGNED.body())).await;
+        assert_eq!(passed(&pieces), LEN);
+        assert_eq!(outcome.map(|received| received.len), Ok(LEN as u64));
+
+        let second_chunk_changed = SIGNED.body().replace("a\r\n0;", "b\r\n0;");
+        let (pieces, outcome) = streamed(intake(&second_chunk_changed)).await;
+        assert_eq!(passed(&pieces), 65_536);
+        assert_eq!(outcome, Err(IntakeError::Signature));
+
+        let (stream, verification) = intake(&second_chunk_changed).stream_in(None);
+        let pieces: Vec<_> = stream.collect().await;
+        assert_eq!(passed(&pieces), LEN);
+        assert_eq!(pieces.last(), Some(&Err(CallError::Aborted)));
+        assert_eq!(verification.take(), Some(Err(IntakeError::Signature)));
+    }
+
     #[test]
     fn stream_errors_are_told_apart_through_wrappers() {
-        let boxed = |error: UploadStreamError| AwsChunkedStreamError::Underlying(Box::new(error));
-        assert_eq!(IntakeError::of_stream(&boxed(UploadStreamError::Sha256Mismatch)), IntakeError::Sha256);
-        assert_eq!(IntakeError::of_stream(&AwsChunkedStreamError::SignatureMismatch), IntakeError::Signature);
-        assert_eq!(IntakeError::of_stream(&AwsChunkedStreamError::Incomplete), IntakeError::Incomplete);
-        let late = std::io::Error::from(std::io::ErrorKind::TimedOut);
-        assert_eq!(IntakeError::of_stream(&UploadStreamError::Underlying(Box::new(late))), IntakeError::TimedOut);
-        assert_eq!(IntakeError::of_stream(&BodySizeLimitExceeded { size: 2, limit: 1 }), IntakeError::TooLarge);
+        #[derive(Debug, thiserror::Error)]
+        #[error("a wrapper")]
+        struct Wrapper(#[source] Box<dyn StdError + Send + Sync>);
+
+        let wrapped =
+            |error: Box<dyn StdError + Send + Sync>| IntakeError::of_stream(&Wrapper(Box::new(Wrapper(error))));
+        let io = |kind: std::io::ErrorKind| Box::new(std::io::Error::from(kind));
+        assert_eq!(wrapped(io(std::io::ErrorKind::TimedOut)), IntakeError::TimedOut);
+        assert_eq!(wrapped(io(std::io::ErrorKind::ConnectionReset)), IntakeError::Incomplete);
+        assert_eq!(wrapped(Box::new(BodySizeLimitExceeded { size: 2, limit: 1 })), IntakeError::TooLarge);
     }
 }

@@ -10,7 +10,8 @@ use base64::engine::general_purpose::STANDARD;
 use fast_md5::Md5;
 use holdfast_wire::object::{Checksum, ChecksumAlgorithm, ChecksumKind};
 use holdfast_wire_sum::{Crc, CrcAlgorithm};
-use s3s::crypto::{Checksum as _, Sha1, Sha256, Sha512, XxHash3, XxHash64, XxHash128};
+use ring::digest::{Context, SHA256};
+use s3s::crypto::{Checksum as _, Sha1, Sha512, XxHash3, XxHash64, XxHash128};
 
 /// All checksum algorithms that S3 supports.
 pub const ALL: [ChecksumAlgorithm; 10] = [
@@ -107,7 +108,7 @@ pub enum ChecksumHasher {
     #[doc(hidden)]
     Sha1(Box<Sha1>),
     #[doc(hidden)]
-    Sha256(Box<Sha256>),
+    Sha256(Box<Context>),
     #[doc(hidden)]
     Sha512(Box<Sha512>),
     #[doc(hidden)]
@@ -127,7 +128,7 @@ impl ChecksumHasher {
             ChecksumAlgorithm::Crc32c => Self::Crc32(Box::new(Crc::new(CrcAlgorithm::Crc32Iscsi))),
             ChecksumAlgorithm::Crc64Nvme => Self::Crc64(Box::new(Crc::new(CrcAlgorithm::Crc64Nvme))),
             ChecksumAlgorithm::Sha1 => Self::Sha1(Box::new(Sha1::new())),
-            ChecksumAlgorithm::Sha256 => Self::Sha256(Box::new(Sha256::new())),
+            ChecksumAlgorithm::Sha256 => Self::Sha256(Box::new(Context::new(&SHA256))),
             ChecksumAlgorithm::Sha512 => Self::Sha512(Box::new(Sha512::new())),
             ChecksumAlgorithm::Md5 => Self::Md5(Box::new(Md5::new())),
             ChecksumAlgorithm::XxHash64 => Self::XxHash64(Box::new(XxHash64::new())),
@@ -155,7 +156,7 @@ impl ChecksumHasher {
             Self::Crc32(hasher) => (hasher.value() as u32).to_be_bytes().to_vec(),
             Self::Crc64(hasher) => hasher.value().to_be_bytes().to_vec(),
             Self::Sha1(hasher) => hasher.finalize().to_vec(),
-            Self::Sha256(hasher) => hasher.finalize().to_vec(),
+            Self::Sha256(hasher) => hasher.finish().as_ref().to_vec(),
             Self::Sha512(hasher) => hasher.finalize().to_vec(),
             Self::Md5(hasher) => hasher.finalize().to_vec(),
             Self::XxHash64(hasher) => hasher.finalize().to_vec(),
@@ -201,6 +202,7 @@ mod tests {
         assert_eq!(hex(ChecksumAlgorithm::Crc64Nvme), "ae8b14860a799888");
         assert_eq!(hex(ChecksumAlgorithm::Md5), "25f9e794323b453885f5181f1b624d0b");
         assert_eq!(hex(ChecksumAlgorithm::Sha1), "f7c3bc1d808e04732adf679965ccc34ca7ae3441");
+        assert_eq!(hex(ChecksumAlgorithm::Sha256), "15e2b0d3c33891ebb0f1ef609ec419420c20e320ce94c65fbc8c3312448eb225");
     }
 
     #[test]

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use futures::StreamExt;
+use holdfast_gateway_protocol::checksum::claim::ChecksumClaim;
 use holdfast_wire::bucket;
 use holdfast_wire::id::BucketId;
 use holdfast_wire::object::Upload;
@@ -17,6 +18,7 @@ use tokio::sync::Semaphore;
 use crate::auth::{BucketLookup, BucketSource, ObjectAccessRecord, RecordUnavailable};
 use crate::call::Call;
 use crate::s3::ResponseDocument;
+use crate::s3::put::client_body;
 
 #[derive(Clone, Default)]
 pub struct Fake(Arc<Inner>);
@@ -194,12 +196,10 @@ impl S3 for Fake {
 
     async fn put_object(&self, request: S3Request<PutObjectInput>) -> S3Result<S3Response<PutObjectOutput>> {
         self.called(&request);
-        let mut bytes = BytesMut::new();
-        let mut body = request.input.body.expect("a PUT has a body");
-        while let Some(chunk) = body.next().await {
-            bytes.extend_from_slice(&chunk.map_err(|error| s3_error!(IncompleteBody, "{error}"))?);
-        }
-        self.put(&request.input.key, bytes.freeze());
+        let call = Call::of(&request.extensions).map(Arc::as_ref);
+        let intake = client_body(call, request.input.body, request.input.content_length, ChecksumClaim::NONE)?;
+        let (bytes, _) = intake.collect().await?;
+        self.put(&request.input.key, bytes);
         *self.0.metadata.lock() = request.input.metadata.unwrap_or_default();
         let mut response = S3Response::new(PutObjectOutput::default());
         if request.input.key == "told" {

@@ -5,6 +5,7 @@
 mod chunked;
 mod form;
 mod header;
+pub mod payloads;
 mod presigned;
 mod session;
 
@@ -21,7 +22,7 @@ use crate::auth::session::{SessionClaims, SessionKey};
 use crate::auth::{IdentitySource, Keyring};
 
 /// The status and error code of a rejection.
-type Refusal = (u16, &'static str);
+pub type Refusal = (u16, &'static str);
 
 const DENIED: Refusal = (403, "AccessDenied");
 const MISMATCH: Refusal = (403, "SignatureDoesNotMatch");
@@ -59,6 +60,10 @@ impl Stand {
     }
 
     pub async fn with(config: GatewayConfig) -> Self {
+        Self::adjusted(config, |_| {}).await
+    }
+
+    async fn adjusted(config: GatewayConfig, adjust: impl FnOnce(&mut GatewaySettings)) -> Self {
         let seams = Seams::real();
         let everything = r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"s3:*","Resource":"*"}}"#;
         let trust = r#"{"Statement":{"Effect":"Allow","Principal":"*","Action":"sts:AssumeRole"}}"#.to_owned();
@@ -71,6 +76,7 @@ impl Stand {
         let node = TestNode::start().await;
         let mut settings = GatewaySettings::new(config, &seams);
         settings.identities = Some(Arc::new(Known(known)));
+        adjust(&mut settings);
         let AssembledGateway { server, keyring, .. } = assemble(settings, node.router(), seams).await.unwrap();
         keyring.refresh().await;
         Self { gateway: server, node, keyring, tried: Default::default() }

@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::task::JoinSet;
 
+use super::forged::payloads::Uploads;
 use super::*;
 use crate::assembly::{GatewaySettings, assemble};
 
@@ -79,6 +80,9 @@ async fn serve(mut stream: Box<dyn holdfast_wire::seam::Connection>, script: Scr
         }
     };
     let text = String::from_utf8_lossy(&bytes[..head]).into_owned();
+    if text.contains("expect: 100-continue") {
+        let _ = stream.write_all(b"HTTP/1.1 100 Continue\r\n\r\n").await;
+    }
     let length = text.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse::<usize>().ok());
     while bytes.len() < head + length.unwrap_or(0) {
         match stream.read(&mut chunk).await {
@@ -272,6 +276,33 @@ async fn a_body_that_is_not_what_the_client_says_never_becomes_whole() {
     let answered = stand.send(stand.request("PUT", "/bucket/key").body(&"x".repeat(300_000))).await.unwrap();
     assert_eq!(answered.status, 200);
     assert!(stand.there.asked.lock().last().unwrap().ends_with("xxx"));
+}
+
+#[tokio::test]
+async fn a_body_with_a_wrong_hash_or_signature_never_becomes_whole() {
+    let stand = Stand::start().await;
+    let send = async |request: &Request| {
+        let mut connection = Connection::open(&stand.gateway.local_addr().to_string()).await;
+        connection.write(&request.bytes()).await;
+        connection.response(false).await.expect("an answer")
+    };
+    let whole = || stand.there.asked.lock().iter().filter(|asked| !asked.ends_with("CUT OFF")).count();
+
+    for length in [1000, 300_000] {
+        stand.there.says(&answer("200 OK", &["etag: \"x\""], ""));
+        let data = "x".repeat(length);
+        let uploads = Uploads::of(&stand.request("PUT", "/bucket/key"), data.as_bytes());
+
+        for (name, request, refusal) in uploads.damaged {
+            let answered = send(&request).await;
+            assert_eq!((answered.status, answered.code().as_str()), refusal, "{name}, {length}");
+            assert_eq!(whole(), 0, "{name}, {length}");
+        }
+        for (name, request) in uploads.intact {
+            assert_eq!(send(&request).await.status, 200, "{name}, {length}");
+        }
+        assert_eq!(stand.there.asked.lock().iter().filter(|asked| asked.contains(&data)).count(), 5, "{length}");
+    }
 }
 
 #[tokio::test]

@@ -125,7 +125,7 @@ impl S3Service {
             Operation::PutObject | Operation::UploadPart | Operation::PostObject => {
                 let declared = if call.operation == Operation::PostObject { &outgoing.headers } else { headers };
                 let (claim, trailing) = (ChecksumClaim::of_headers(declared)?, declared.contains_key("x-amz-trailer"));
-                let body = client_body(body.body, body.len, claim, body.trailers)?;
+                let body = client_body(Some(call), body.body, body.len, claim)?;
                 Ok(bare(&upload::put(&store, outgoing, body, trailing).await?))
             }
             Operation::DeleteObjects => self.delete_many(call, target, &store, outgoing).await,

@@ -13,7 +13,7 @@ use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body::Frame;
 use http_body_util::{BodyExt, Limited, StreamBody};
 use hyper::body::Incoming;
-use sha2::{Digest, Sha256};
+use ring::digest::{SHA256, digest};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -120,7 +120,7 @@ impl Transport {
         headers.insert(header::HOST, HeaderValue::from_str(&host).map_err(|error| unusable(&error))?);
         let (len, signing, progress) = match payload {
             RequestPayload::Whole(bytes) => {
-                let signing = PayloadSigning::Hash(hex::encode(Sha256::digest(&bytes)));
+                let signing = PayloadSigning::Hash(hex::encode(digest(&SHA256, &bytes)));
                 let (len, progress) = (bytes.len() as u64, StallTimer::default());
                 progress.store();
                 *request.body_mut() = buffered(bytes);

@@ -153,7 +153,7 @@ fn checksum_len(algorithm: holdfast_wire::object::ChecksumAlgorithm) -> u64 {
 
 /// Streams a body, and holds its last chunk back until it has been verified.
 pub fn verified_stream(intake: Intake) -> (BoxStream<'static, Result<Bytes, CallError>>, Verification) {
-    let (stream, verdict) = intake.stream();
+    let (stream, verdict) = intake.stream_in(None);
     let held = stream::unfold(Some((stream, None::<Bytes>)), |state| async {
         let (mut stream, mut last) = state?;
         loop {

@@ -56,10 +56,11 @@ pub async fn extract(steps: &Steps<'_>, body: ClientBody) -> S3Result<String> {
     }
     let (head, claim) = (&steps.call.head, ChecksumClaim::of_headers(&steps.call.head.headers)?);
     let hash = head.payload_hash().unwrap_or_default();
-    let has_checksum = claim != ChecksumClaim::NONE || hash.len() == 64;
-    let intake = client_body(body.body, body.len, claim, body.trailers)?;
+    let has_claim = claim != ChecksumClaim::NONE;
+    let intake = client_body(Some(steps.call), body.body, body.len, claim)?;
+    let has_checksum = has_claim || intake.has_signed_hash();
     let fits = intake.len <= ARCHIVE_VERIFIED_BYTES as u64;
-    // Signed chunks are verified one by one.
+    // The stream withholds each signed chunk until it is verified.
     if has_checksum && !fits && !hash.starts_with("STREAMING-AWS4-") {
         return Err(s3_error!(
             EntityTooLarge,

@@ -135,7 +135,7 @@ impl Steps<'_> {
         for (name, _) in TEXT_HEADERS.iter().zip(&texts).filter(|(_, text)| text.is_some()) {
             parts.headers.remove(name);
         }
-        parts.extensions.insert(Withheld { texts, trailers: None });
+        parts.extensions.insert(Withheld { texts });
         parts.extensions.insert(call.clone());
         let pass = Box::pin(self.shared.protocol.call(Request::from_parts(parts, body)));
         match Outcome::of(&call, pass).await {

@@ -11,14 +11,14 @@ const FIRST: usize = 8 << 10;
 
 /// A body under construction. The head is signed when it is sent.
 #[derive(Clone)]
-struct Upload {
+pub struct Upload {
     request: Request,
     /// Bytes of each chunk with its signature, if it has one; the last is empty.
-    chunks: Vec<(Vec<u8>, Option<String>)>,
-    trailer: Vec<(String, String)>,
-    trailer_signature: Option<String>,
+    pub chunks: Vec<(Vec<u8>, Option<String>)>,
+    pub trailer: Vec<(String, String)>,
+    pub trailer_signature: Option<String>,
     /// The raw frames, if the framing itself is defective.
-    raw: Option<Vec<u8>>,
+    pub raw: Option<Vec<u8>>,
 }
 
 fn crc32(bytes: &[u8]) -> String {
@@ -32,10 +32,14 @@ fn body() -> Vec<u8> {
 impl Upload {
     /// A valid upload. `kind` is the value of `x-amz-content-sha256`.
     fn new(host: &str, kind: &str) -> Self {
+        Self::of(Request::new("PUT", "/bucket/chunked", host), kind, &body(), FIRST)
+    }
+
+    /// A valid upload of `body` in chunks of `chunk_len` bytes. `head` is not signed yet.
+    pub fn of(head: Request, kind: &str, body: &[u8], chunk_len: usize) -> Self {
         let signed = kind.starts_with("STREAMING-AWS4");
         let with_trailer = kind.ends_with("-TRAILER");
-        let body = body();
-        let mut request = Request::new("PUT", "/bucket/chunked", host)
+        let mut request = head
             .header("x-amz-content-sha256", kind)
             .header("content-encoding", "aws-chunked")
             .header("x-amz-decoded-content-length", &body.len().to_string());
@@ -44,13 +48,13 @@ impl Upload {
         }
         let mut upload = Self {
             request: request.sign(),
-            chunks: vec![(body[..FIRST].to_vec(), None), (body[FIRST..].to_vec(), None), (Vec::new(), None)],
+            chunks: body.chunks(chunk_len).map(<[u8]>::to_vec).chain([Vec::new()]).map(|bytes| (bytes, None)).collect(),
             trailer: Vec::new(),
             trailer_signature: None,
             raw: None,
         };
         if with_trailer {
-            upload.trailer = vec![("x-amz-checksum-crc32".to_owned(), crc32(&body))];
+            upload.trailer = vec![("x-amz-checksum-crc32".to_owned(), crc32(body))];
         }
         if signed {
             upload.sign();
@@ -101,14 +105,14 @@ impl Upload {
         frames
     }
 
-    fn request(&self) -> Request {
+    pub fn request(&self) -> Request {
         let mut request = self.request.clone();
         request.body = self.raw.clone().unwrap_or_else(|| self.frames());
         request
     }
 }
 
-fn spoil(text: &mut Option<String>) {
+pub fn spoil(text: &mut Option<String>) {
     let text = text.as_mut().expect("it is signed");
     let other = if text.starts_with('0') { "1" } else { "0" };
     text.replace_range(..1, other);
