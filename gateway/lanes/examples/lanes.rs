@@ -1,41 +1,84 @@
-//! Prints how many bytes the kernel hashes in a second of CPU time, for 1 to 16 streams.
+//! Prints how many MiB the kernels hash in a second of CPU time, for 1 to 16 streams.
 //!
 //! `cargo run --release -p holdfast-gateway-lanes --example lanes`
 
 use std::hint::black_box;
 
-use holdfast_gateway_lanes::{Input, Kernel, Md5};
+use holdfast_gateway_lanes::{Hashes, Kernels};
+use sha2::Digest;
 
 /// The bytes of each stream in one call, as in the gateway.
 const PIECE: usize = 256 << 10;
-const STREAMS_MAX: usize = 16;
+const STREAMS: [usize; 10] = [1, 2, 3, 4, 5, 6, 8, 10, 12, 16];
 const CALLS: usize = 4;
 /// Each turn measures every case, so that a busy neighbor affects all of them alike.
 const TURNS: usize = 31;
 
+/// Hashes the given streams, each of which is a list of pieces.
+type Hash = Box<dyn Fn(&[&[&[u8]]])>;
+
+/// One way to hash, and its speeds for each number of streams.
+struct Row {
+    name: String,
+    hash: Hash,
+    speeds: Vec<Vec<f64>>,
+}
+
+impl Row {
+    fn of_kernel(name: String, hash: impl Fn(&[&[&[u8]]]) + 'static) -> Self {
+        Self { name, hash: Box::new(hash), speeds: vec![Vec::new(); STREAMS.len()] }
+    }
+
+    /// A library hashes one stream at a time, so only the first column is measured.
+    fn of_library<T: 'static>(name: &str, digest: fn(&[u8]) -> T) -> Self {
+        let hash: Hash = Box::new(move |streams| drop(black_box(digest(black_box(streams[0][0])))));
+        Self { name: name.to_owned(), hash, speeds: vec![Vec::new()] }
+    }
+}
+
 fn main() {
-    let kernel = Kernel::detect();
-    let bodies: Vec<Vec<u8>> = (1..=STREAMS_MAX).map(|lane| vec![lane as u8; PIECE]).collect();
+    let bodies: Vec<Vec<u8>> = (1..=STREAMS[STREAMS.len() - 1]).map(|lane| vec![lane as u8; PIECE]).collect();
     let pieces: Vec<[&[u8]; 1]> = bodies.iter().map(|body| [body.as_slice()]).collect();
-    let mut streams = vec![Md5::default(); STREAMS_MAX];
-    let (mut alone, mut together) = (Vec::new(), vec![Vec::new(); STREAMS_MAX]);
+    let streams: Vec<&[&[u8]]> = pieces.iter().map(|pieces| &pieces[..]).collect();
+
+    let mut rows = rows();
     for _ in 0..TURNS {
-        alone.push(speed(PIECE, || {
-            black_box(fast_md5::digest(black_box(&bodies[0])));
-        }));
-        for (count, speeds) in (1..).zip(&mut together) {
-            speeds.push(speed(count * PIECE, || {
-                let inputs = streams.iter_mut().zip(&pieces[..count]).map(|(md5, pieces)| Input::new(md5, pieces));
-                kernel.update(inputs.collect());
-            }));
+        for row in &mut rows {
+            for (count, speeds) in STREAMS.into_iter().zip(&mut row.speeds) {
+                speeds.push(speed(count * PIECE, || (row.hash)(&streams[..count])));
+            }
         }
     }
-    let (alone, best) = median_and_best(alone);
-    println!("MiB per CPU second with {}. fast-md5 alone: median {alone:.0}, best {best:.0}.\n", kernel.name());
-    println!("| Streams | Median | Best | Median ÷ fast-md5 |\n|---|---|---|---|");
-    for (count, (median, best)) in (1..).zip(together.into_iter().map(median_and_best)) {
-        println!("| {count} | {median:.0} | {best:.0} | {:.2} |", median / alone);
+
+    println!("| Streams | {} |", STREAMS.map(|count| count.to_string()).join(" | "));
+    println!("|---|{}", "---|".repeat(STREAMS.len()));
+    for row in rows {
+        let mut cells: Vec<_> = row.speeds.into_iter().map(|speeds| format!("{:.0}", median(speeds))).collect();
+        cells.resize(STREAMS.len(), String::new());
+        println!("| {} | {} |", row.name, cells.join(" | "));
     }
+}
+
+fn rows() -> Vec<Row> {
+    let fastest = Kernels::detect();
+    let mut rows = vec![
+        Row::of_library("MD5, `fast-md5`", fast_md5::digest),
+        Row::of_kernel(format!("MD5, {}", fastest.md5_name()), move |streams| hash_bodies(fastest, streams, false)),
+        Row::of_library("SHA-256, `sha2`", |bytes| sha2::Sha256::digest(bytes)),
+        Row::of_library("SHA-256, `ring`", |bytes| ring::digest::digest(&ring::digest::SHA256, bytes)),
+    ];
+    for kernels in Kernels::with_each_sha256().into_iter().filter(|kernels| kernels.sha256_name() != "scalar") {
+        let name = format!("SHA-256, {}", kernels.sha256_name());
+        rows.push(Row::of_kernel(name, move |streams| drop(black_box(kernels.sha256_of_each(streams)))));
+    }
+    rows.push(Row::of_kernel("MD5 and SHA-256".to_owned(), move |streams| hash_bodies(fastest, streams, true)));
+    rows
+}
+
+fn hash_bodies(kernels: Kernels, streams: &[&[&[u8]]], with_sha256: bool) {
+    let mut hashes = vec![Hashes::new(with_sha256); streams.len()];
+    kernels.update(&mut hashes.iter_mut().zip(streams.iter().copied()).collect::<Vec<_>>());
+    black_box(hashes);
 }
 
 /// The speed of `call`, which hashes `bytes`, in MiB per CPU second.
@@ -45,9 +88,9 @@ fn speed(bytes: usize, mut call: impl FnMut()) -> f64 {
     (CALLS * bytes) as f64 / f64::from(1 << 20) / (cpu_seconds() - began)
 }
 
-fn median_and_best(mut speeds: Vec<f64>) -> (f64, f64) {
+fn median(mut speeds: Vec<f64>) -> f64 {
     speeds.sort_by(f64::total_cmp);
-    (speeds[TURNS / 2], speeds[TURNS - 1])
+    speeds[TURNS / 2]
 }
 
 fn cpu_seconds() -> f64 {

@@ -1,90 +1,78 @@
 //! Chooses the instructions for the processor, and for the number of streams that still have data.
 
-use crate::rounds::{self, Compress, Lane};
-use crate::stream::{Input, Md5, compress_alone};
+use crate::stream::{Algorithm, BLOCK, Input, Lane, Stream};
 
 /// The number of streams that advance together. It is the same on every processor. Twice as many are no faster for each
-/// byte, because their words and instructions no longer fit into the registers and the decoder's cache.
+/// byte of MD5, because their words and instructions no longer fit into the registers and the decoder's cache.
 pub const LANES_MAX: usize = 8;
-/// The number of streams that fit into the scalar registers.
-const SCALAR_MAX: usize = 3;
 
-/// Hashes several streams at once, with instructions that this processor has.
-#[derive(Clone, Copy, Debug)]
-pub struct Kernel {
-    name: &'static str,
-    /// Fewer streams are hashed in scalar registers.
-    lanes_min: usize,
-    compress: Compress,
+/// An algorithm that can advance several streams in one call.
+pub trait Lockstep: Algorithm {
+    /// The kernels that need special instructions and that this processor supports, fastest first.
+    fn accelerated() -> Vec<Kernel<Self>>;
+    /// Like [`Kernel::compress`], on every processor.
+    fn compress_scalar(lanes: &mut [Lane<'_, Self>]);
 }
 
-impl Kernel {
+/// The compression function of one algorithm, with one set of instructions.
+#[derive(Clone, Copy, Debug)]
+pub struct Kernel<A: Algorithm> {
+    pub name: &'static str,
+    /// Fewer streams are faster in scalar registers than in a vector that is mostly empty.
+    pub lanes_min: usize,
+    /// Compresses up to [`LANES_MAX`] lanes that have the same number of blocks.
+    pub compress: fn(&mut [Lane<'_, A>]),
+}
+
+impl<A: Lockstep> Kernel<A> {
     /// The fastest kernel that this processor supports and that passes a short self-test.
-    #[inline(never)]
     pub fn detect() -> Self {
         Self::first_correct(Self::supported())
     }
 
-    /// The name of the instruction set, such as `AVX2`.
-    pub fn name(&self) -> &'static str {
-        self.name
-    }
-
     /// Appends each input's pieces to its stream. This is fastest if all inputs are equally long.
-    #[inline(never)]
-    pub fn update(&self, mut inputs: Vec<Input<'_>>) {
+    pub fn update(&self, mut inputs: Vec<Input<'_, A>>) {
         loop {
             inputs.retain_mut(|input| input.next_run().is_some());
             let Some(count) = inputs.iter_mut().take(LANES_MAX).filter_map(Input::next_run).min() else { return };
             let mut lanes: Vec<_> = inputs.iter_mut().take(LANES_MAX).map(|input| input.take(count)).collect();
-            if lanes.len() < self.lanes_min { compress_scalar(&mut lanes) } else { (self.compress)(&mut lanes) }
+            if lanes.len() < self.lanes_min { A::compress_scalar(&mut lanes) } else { (self.compress)(&mut lanes) }
         }
     }
 
-    pub(crate) fn new(name: &'static str, lanes_min: usize, compress: Compress) -> Self {
-        Self { name, lanes_min, compress }
+    /// The digest of each message, which is given as its pieces.
+    pub fn digests(&self, messages: &[&[&[u8]]]) -> Vec<A::Digest> {
+        let mut streams = vec![Stream::default(); messages.len()];
+        self.update(streams.iter_mut().zip(messages).map(|(stream, pieces)| Input::new(stream, pieces)).collect());
+        streams.into_iter().map(Stream::finish).collect()
     }
 
     /// Fastest first.
-    pub(crate) fn supported() -> Vec<Self> {
-        #[cfg(target_arch = "x86_64")]
-        let kernels = crate::x86::kernels();
-        #[cfg(all(target_arch = "aarch64", target_endian = "little", target_feature = "neon"))]
-        let kernels = crate::neon::kernels();
-        #[cfg(not(any(
-            target_arch = "x86_64",
-            all(target_arch = "aarch64", target_endian = "little", target_feature = "neon")
-        )))]
-        let kernels = Vec::<rounds::VectorKernel>::new();
-        kernels.into_iter().map(|it| Self::new(it.name, it.lanes_min, it.compress)).chain([Self::scalar()]).collect()
+    pub fn supported() -> Vec<Self> {
+        A::accelerated().into_iter().chain([Self::scalar()]).collect()
     }
 
-    pub(crate) fn first_correct(kernels: Vec<Self>) -> Self {
+    pub fn first_correct(kernels: Vec<Self>) -> Self {
         kernels.into_iter().find(Self::passes_self_test).unwrap_or_else(Self::scalar)
     }
 
+    /// Compares the kernel with the code for one stream. The lengths differ, so every number of lanes is used, and each
+    /// for more blocks than a kernel reads ahead.
+    pub fn passes_self_test(&self) -> bool {
+        const STEP: usize = (LANES_MAX + 1) * BLOCK;
+        let noise = (0_u32..).map(|at| (at.wrapping_mul(0x9e37_79b9) >> 24) as u8);
+        let bytes: Vec<u8> = noise.take(LANES_MAX * (STEP + 1)).collect();
+        let messages: Vec<[&[u8]; 1]> = (0..LANES_MAX).map(|lane| [&bytes[lane..][..(lane + 1) * STEP]]).collect();
+
+        let digests = self.digests(&messages.iter().map(|pieces| &pieces[..]).collect::<Vec<_>>());
+        digests.into_iter().zip(messages).all(|(digest, [message])| {
+            let mut alone = Stream::<A>::default();
+            alone.update(message);
+            alone.finish() == digest
+        })
+    }
+
     fn scalar() -> Self {
-        Self::new("scalar", 1, compress_scalar)
-    }
-
-    /// Compares the kernel with the code for one stream. The lengths differ, so every number of lanes is used.
-    fn passes_self_test(&self) -> bool {
-        let bytes: Vec<u8> = (0..2048_u32).map(|at| (at.wrapping_mul(0x9e37_79b9) >> 24) as u8).collect();
-        let pieces: Vec<[&[u8]; 1]> =
-            (0..LANES_MAX).map(|lane| [&bytes[lane..][..(lane + 2) * rounds::BLOCK]]).collect();
-        let mut streams = vec![Md5::default(); LANES_MAX];
-        self.update(streams.iter_mut().zip(&pieces).map(|(md5, pieces)| Input::new(md5, pieces)).collect());
-        streams.into_iter().zip(pieces).all(|(md5, [piece])| md5.finish() == fast_md5::digest(piece))
-    }
-}
-
-#[inline(never)]
-fn compress_scalar(lanes: &mut [Lane<'_>]) {
-    for lanes in lanes.chunks_mut(SCALAR_MAX) {
-        match lanes {
-            [lane] => compress_alone(lane.state, lane.blocks),
-            [_, _] => rounds::compress::<u32, 1, 2>(lanes),
-            _ => rounds::compress::<u32, 1, SCALAR_MAX>(lanes),
-        }
+        Self { name: "scalar", lanes_min: 1, compress: A::compress_scalar }
     }
 }

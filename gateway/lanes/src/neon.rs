@@ -6,14 +6,17 @@ use std::arch::aarch64::{
 };
 use std::mem::transmute;
 
-use crate::rounds::{self, Block, Lane, VectorKernel, Words};
+use crate::kernel::Kernel;
+use crate::md5::{Md5, rounds};
+use crate::stream::{Block, Lane};
+use crate::words::Words;
 
-/// The kernels that this processor supports.
-pub fn kernels() -> Vec<VectorKernel> {
-    vec![VectorKernel { name: "NEON", lanes_min: 4, compress }]
+/// The MD5 kernels that this processor supports.
+pub fn md5_kernels() -> Vec<Kernel<Md5>> {
+    vec![Kernel { name: "NEON", lanes_min: 4, compress }]
 }
 
-fn compress(lanes: &mut [Lane<'_>]) {
+fn compress(lanes: &mut [Lane<'_, Md5>]) {
     match lanes.len() {
         ..=4 => rounds::compress::<Vector, 4, 1>(lanes),
         _ => rounds::compress::<Vector, 4, 2>(lanes),

@@ -1,41 +1,62 @@
 //! One stream: its state between pieces, the division of pieces into blocks, and the final padding.
 
-use crate::rounds::{BLOCK, Block, Lane, State};
+use std::fmt::Debug;
 
-/// The MD5 of a stream so far. It can be advanced alone and by a [`Kernel`](crate::Kernel), in any order.
+/// The length of a block in bytes.
+pub const BLOCK: usize = 64;
+
+pub type Block = [u8; BLOCK];
+
+/// A hash function that is padded like MD5.
+pub trait Algorithm: Copy + Debug {
+    type State: Copy + Debug;
+    type Digest: PartialEq + Debug;
+
+    const INITIAL: Self::State;
+
+    /// Compresses with a library's code for one stream, which runs on every processor.
+    fn compress_alone(state: &mut Self::State, blocks: &[Block]);
+    /// The end of the padding: the length of the stream in bits.
+    fn encode_len(bits: u64) -> [u8; 8];
+    fn encode_digest(state: Self::State) -> Self::Digest;
+}
+
+/// The state of one stream, and its next blocks.
+pub struct Lane<'a, A: Algorithm> {
+    pub state: &'a mut A::State,
+    pub blocks: &'a [Block],
+}
+
+/// The hash of a stream so far. It can be advanced alone and by any kernel, in any order.
 #[derive(Clone, Debug)]
-pub struct Md5 {
-    state: State,
+pub struct Stream<A: Algorithm> {
+    state: A::State,
     /// The length of the stream in bytes. The last `len % BLOCK` of them are in `partial`, and not yet in `state`.
     len: u64,
     partial: Block,
 }
 
-impl Default for Md5 {
+impl<A: Algorithm> Default for Stream<A> {
     fn default() -> Self {
-        Self { state: [0x6745_2301, 0xefcd_ab89, 0x98ba_dcfe, 0x1032_5476], len: 0, partial: [0; BLOCK] }
+        Self { state: A::INITIAL, len: 0, partial: [0; BLOCK] }
     }
 }
 
-impl Md5 {
-    /// Appends `bytes` to this stream alone.
-    #[inline(never)]
+impl<A: Algorithm> Stream<A> {
+    /// Appends `bytes` without a kernel.
     pub fn update(&mut self, bytes: &[u8]) {
         let blocks = self.accept(bytes);
-        compress_alone(&mut self.state, blocks);
+        A::compress_alone(&mut self.state, blocks);
     }
 
     /// Returns the digest.
-    #[inline(never)]
-    pub fn finish(mut self) -> [u8; 16] {
-        let bits = self.len.wrapping_mul(8).to_le_bytes();
+    pub fn finish(mut self) -> A::Digest {
+        let bits = A::encode_len(self.len.wrapping_mul(8));
         self.update(&[0x80]);
         let zeros = (2 * BLOCK - bits.len() - self.partial_len()) % BLOCK;
         self.update(&[0; BLOCK][..zeros]);
         self.update(&bits);
-        let mut digest = [0; 16];
-        digest.copy_from_slice(self.state.map(u32::to_le_bytes).as_flattened());
-        digest
+        A::encode_digest(self.state)
     }
 
     fn partial_len(&self) -> usize {
@@ -51,7 +72,7 @@ impl Md5 {
             let (head, rest) = bytes.split_at(bytes.len().min(BLOCK - held));
             self.partial[held..held + head.len()].copy_from_slice(head);
             if held + head.len() == BLOCK {
-                compress_alone(&mut self.state, &[self.partial]);
+                A::compress_alone(&mut self.state, &[self.partial]);
             }
             bytes = rest;
         }
@@ -62,41 +83,31 @@ impl Md5 {
 }
 
 /// A stream, and the pieces to append to it.
-pub struct Input<'a> {
-    md5: &'a mut Md5,
+pub struct Input<'a, A: Algorithm> {
+    stream: &'a mut Stream<A>,
     /// The blocks of the current piece that are not yet compressed.
     blocks: &'a [Block],
     pieces: &'a [&'a [u8]],
 }
 
-impl<'a> Input<'a> {
+impl<'a, A: Algorithm> Input<'a, A> {
     /// The pieces may have any length and alignment.
-    pub fn new(md5: &'a mut Md5, pieces: &'a [&'a [u8]]) -> Self {
-        Self { md5, blocks: &[], pieces }
+    pub fn new(stream: &'a mut Stream<A>, pieces: &'a [&'a [u8]]) -> Self {
+        Self { stream, blocks: &[], pieces }
     }
 
     /// The number of contiguous blocks that come next, or `None` when all pieces have been appended.
-    pub(crate) fn next_run(&mut self) -> Option<usize> {
+    pub fn next_run(&mut self) -> Option<usize> {
         while self.blocks.is_empty() {
-            self.blocks = self.md5.accept(self.pieces.split_off_first()?);
+            self.blocks = self.stream.accept(self.pieces.split_off_first()?);
         }
         Some(self.blocks.len())
     }
 
     /// Hands out the next `count` blocks of the current run, which the caller must compress.
-    pub(crate) fn take(&mut self, count: usize) -> Lane<'_> {
+    pub fn take(&mut self, count: usize) -> Lane<'_, A> {
         let (blocks, rest) = self.blocks.split_at(count);
         self.blocks = rest;
-        Lane { state: &mut self.md5.state, blocks }
+        Lane { state: &mut self.stream.state, blocks }
     }
-}
-
-/// Uses the assembly code of `fast-md5`, which is the fastest for one stream.
-#[inline(never)]
-pub(crate) fn compress_alone(state: &mut State, blocks: &[Block]) {
-    let mut registers = *state;
-    for block in blocks {
-        fast_md5::transform(&mut registers, block);
-    }
-    *state = registers;
 }

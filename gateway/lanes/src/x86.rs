@@ -4,48 +4,81 @@
 //! The registers stay 256 bits wide, because wider ones lower the clock of some processors.
 
 use std::arch::x86_64::{
-    __m256i, _mm256_add_epi32, _mm256_and_si256, _mm256_loadu2_m128i, _mm256_or_si256, _mm256_sllv_epi32,
-    _mm256_srlv_epi32, _mm256_unpackhi_epi32, _mm256_unpackhi_epi64, _mm256_unpacklo_epi32, _mm256_unpacklo_epi64,
-    _mm256_xor_si256,
+    __m256i, _mm256_add_epi32, _mm256_and_si256, _mm256_loadu2_m128i, _mm256_or_si256, _mm256_set_epi64x,
+    _mm256_shuffle_epi8, _mm256_sllv_epi32, _mm256_srlv_epi32, _mm256_ternarylogic_epi32, _mm256_unpackhi_epi32,
+    _mm256_unpackhi_epi64, _mm256_unpacklo_epi32, _mm256_unpacklo_epi64, _mm256_xor_si256,
 };
 use std::mem::transmute;
 
-use crate::rounds::{self, Block, Lane, VectorKernel, Words};
+use crate::kernel::Kernel;
+use crate::md5::{self, Md5};
+use crate::sha256::rounds::{RoundWords, ScheduleWords};
+use crate::sha256::{self, Sha256};
+use crate::stream::{Block, Lane};
+use crate::words::Words;
 
-/// The kernels that this processor supports, fastest first.
-pub fn kernels() -> Vec<VectorKernel> {
+/// The MD5 kernels that this processor supports, fastest first.
+pub fn md5_kernels() -> Vec<Kernel<Md5>> {
     let mut kernels = Vec::new();
-    if !is_x86_feature_detected!("avx2") {
-        return kernels;
-    }
-    if is_x86_feature_detected!("avx512f") && is_x86_feature_detected!("avx512vl") {
+    if has_avx512() {
         // SAFETY: the processor has the features that the function enables.
-        kernels.push(VectorKernel {
-            name: "AVX-512",
-            lanes_min: 2,
-            compress: |lanes| unsafe { compress_avx512(lanes) },
-        });
+        kernels.push(Kernel { name: "AVX-512", lanes_min: 2, compress: |lanes| unsafe { md5_avx512(lanes) } });
     }
-    // SAFETY: the processor has AVX2.
-    kernels.push(VectorKernel { name: "AVX2", lanes_min: 3, compress: |lanes| unsafe { compress_avx2(lanes) } });
+    if is_x86_feature_detected!("avx2") {
+        // SAFETY: the processor has AVX2.
+        kernels.push(Kernel { name: "AVX2", lanes_min: 3, compress: |lanes| unsafe { md5_avx2(lanes) } });
+    }
     kernels
 }
 
+/// The SHA-256 kernels with lanes that this processor supports, fastest first.
+pub fn sha256_kernels() -> Vec<Kernel<Sha256>> {
+    let mut kernels = Vec::new();
+    if has_avx512() {
+        // SAFETY: the processor has the features that the function enables.
+        kernels.push(Kernel { name: "AVX-512", lanes_min: 1, compress: |lanes| unsafe { sha256_avx512(lanes) } });
+    }
+    if is_x86_feature_detected!("avx2") && is_x86_feature_detected!("bmi1") && is_x86_feature_detected!("bmi2") {
+        // SAFETY: the processor has the features that the function enables.
+        kernels.push(Kernel { name: "AVX2", lanes_min: 1, compress: |lanes| unsafe { sha256_avx2(lanes) } });
+    }
+    kernels
+}
+
+fn has_avx512() -> bool {
+    is_x86_feature_detected!("avx2") && is_x86_feature_detected!("avx512f") && is_x86_feature_detected!("avx512vl")
+}
+
 #[target_feature(enable = "avx2,avx512f,avx512vl")]
-fn compress_avx512(lanes: &mut [Lane<'_>]) {
-    rounds::compress::<Vector, 8, 1>(lanes);
+fn md5_avx512(lanes: &mut [Lane<'_, Md5>]) {
+    md5::rounds::compress::<Vector, 8, 1>(lanes);
 }
 
 #[target_feature(enable = "avx2")]
-fn compress_avx2(lanes: &mut [Lane<'_>]) {
-    rounds::compress::<Vector, 8, 1>(lanes);
+fn md5_avx2(lanes: &mut [Lane<'_, Md5>]) {
+    md5::rounds::compress::<Vector, 8, 1>(lanes);
 }
 
-/// Private, and used only below the two functions that enable AVX2. That makes its intrinsics safe to call.
-#[derive(Clone, Copy)]
-struct Vector(__m256i);
+#[target_feature(enable = "avx2,avx512f,avx512vl")]
+fn sha256_avx512(lanes: &mut [Lane<'_, Sha256>]) {
+    sha256::rounds::compress::<Vector, Vector<true>, 8>(lanes);
+}
 
-impl Words<8> for Vector {
+/// AVX2 needs three instructions for a rotation, so the rounds of a lone stream are faster in scalar registers.
+#[target_feature(enable = "avx2,bmi1,bmi2")]
+fn sha256_avx2(lanes: &mut [Lane<'_, Sha256>]) {
+    match lanes {
+        [_] => sha256::rounds::compress::<Vector, u32, 1>(lanes),
+        _ => sha256::rounds::compress::<Vector, Vector, 8>(lanes),
+    }
+}
+
+/// Private, and used only below the functions that enable AVX2, and AVX-512 too if `AVX512` is set. That makes its
+/// intrinsics safe to call.
+#[derive(Clone, Copy)]
+struct Vector<const AVX512: bool = false>(__m256i);
+
+impl<const AVX512: bool> Words<8> for Vector<AVX512> {
     #[inline(always)]
     fn from_lanes(lanes: [u32; 8]) -> Self {
         // SAFETY: both types are 32 bytes, of which every value is valid.
@@ -112,5 +145,38 @@ impl Words<8> for Vector {
         let (left, right) = (Self::from_lanes([bits; 8]), Self::from_lanes([32 - bits; 8]));
         // SAFETY: see `Vector`.
         Self(unsafe { _mm256_or_si256(_mm256_sllv_epi32(self.0, left.0), _mm256_srlv_epi32(self.0, right.0)) })
+    }
+}
+
+impl ScheduleWords for Vector {
+    #[inline(always)]
+    fn shift_right(self, bits: u32) -> Self {
+        // SAFETY: see `Vector`.
+        Self(unsafe { _mm256_srlv_epi32(self.0, Self::from_lanes([bits; 8]).0) })
+    }
+
+    #[inline(always)]
+    fn swap_bytes(self) -> Self {
+        const LOW: i64 = 0x0405_0607_0001_0203;
+        const HIGH: i64 = 0x0c0d_0e0f_0809_0a0b;
+        // SAFETY: see `Vector`.
+        Self(unsafe { _mm256_shuffle_epi8(self.0, _mm256_set_epi64x(HIGH, LOW, HIGH, LOW)) })
+    }
+}
+
+impl RoundWords<8> for Vector {}
+
+/// The compiler needs two instructions for each of these. The constants are truth tables.
+impl RoundWords<8> for Vector<true> {
+    #[inline(always)]
+    fn choose(self, set: Self, clear: Self) -> Self {
+        // SAFETY: see `Vector`.
+        Self(unsafe { _mm256_ternarylogic_epi32::<0b1100_1010>(self.0, set.0, clear.0) })
+    }
+
+    #[inline(always)]
+    fn majority(self, second: Self, third: Self) -> Self {
+        // SAFETY: see `Vector`.
+        Self(unsafe { _mm256_ternarylogic_epi32::<0b1110_1000>(self.0, second.0, third.0) })
     }
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::task::Waker;
 
 use bytes::{Buf, Bytes};
-use holdfast_gateway_lanes::{LANES_MAX, Md5};
+use holdfast_gateway_lanes::{Hashes, LANES_MAX};
 
 /// The bytes that a body may leave unhashed, and the most that it contributes to one batch.
 pub const BACKLOG_MAX: usize = 256 << 10;
@@ -33,7 +33,7 @@ pub enum Sharing {
 /// One body's part of a batch: its state, which exists only here until it is returned, and its next bytes.
 pub struct Share {
     id: BodyId,
-    pub md5: Md5,
+    pub hashes: Hashes,
     pub pieces: Vec<Bytes>,
     len: usize,
 }
@@ -50,13 +50,13 @@ pub struct Backlogs {
 
 #[derive(Default)]
 struct Backlog {
-    /// The hash of everything before `chunks`. `None` while a batch has it, and while the body is alone and keeps
+    /// The hashes of everything before `chunks`. `None` while a batch has it, and while the body is alone and keeps
     /// it; `chunks` is empty then.
-    md5: Option<Md5>,
+    hashes: Option<Hashes>,
     /// Includes the bytes that a batch is hashing, so that they count towards the limits.
     chunks: VecDeque<Bytes>,
     len: usize,
-    /// The body's task, if it waits for `md5`.
+    /// The body's task, if it waits for `hashes`.
     waiter: Option<Waker>,
     /// The pool's `received` when the other bodies were last seen to be active.
     mark: u64,
@@ -91,10 +91,10 @@ impl Backlogs {
     }
 
     /// Appends `chunk` to a body's backlog. `kept` is its state, if the body has kept that so far.
-    pub fn push(&mut self, id: BodyId, kept: Option<Md5>, chunk: Bytes) {
+    pub fn push(&mut self, id: BodyId, kept: Option<Hashes>, chunk: Bytes) {
         let Some(body) = self.bodies.get_mut(&id) else { return };
         if kept.is_some() {
-            body.md5 = kept;
+            body.hashes = kept;
         }
         if !chunk.is_empty() {
             body.len += chunk.len();
@@ -103,8 +103,8 @@ impl Backlogs {
     }
 
     /// Returns the state to its body, but only if it covers every byte that was pushed.
-    pub fn withdraw(&mut self, id: BodyId) -> Option<Md5> {
-        self.bodies.get_mut(&id).filter(|body| body.len == 0)?.md5.take()
+    pub fn withdraw(&mut self, id: BodyId) -> Option<Hashes> {
+        self.bodies.get_mut(&id).filter(|body| body.len == 0)?.hashes.take()
     }
 
     /// The number of the body's bytes that are not yet hashed.
@@ -119,26 +119,28 @@ impl Backlogs {
 
     /// Whether a batch would leave lanes empty that other bodies could fill.
     pub fn has_empty_lanes(&self) -> bool {
-        let ready = self.bodies.values().filter(|body| body.md5.is_some() && body.len >= BACKLOG_MAX / 2).count();
+        let ready = self.bodies.values().filter(|body| body.hashes.is_some() && body.len >= BACKLOG_MAX / 2).count();
         ready < self.bodies.len().min(LANES_MAX)
     }
 
     /// Whether a batch has the body's state. If so, its return wakes `waker`.
     pub fn is_in_batch(&mut self, id: BodyId, waker: &Waker) -> bool {
-        let Some(body) = self.bodies.get_mut(&id).filter(|body| body.md5.is_none()) else { return false };
+        let Some(body) = self.bodies.get_mut(&id).filter(|body| body.hashes.is_none()) else { return false };
         body.waiter = Some(waker.clone());
         true
     }
 
-    /// Starts a batch with the body `id`, and with those that have the longest backlogs. No share is longer than that
-    /// of `id`. Every share must come back through [`Self::give_back`].
+    /// Starts a batch with the body `id`, and with those that have the longest backlogs. Bodies that need the same
+    /// hashes come first, because a lane of SHA-256 costs several times as much as one of MD5. No share is longer than
+    /// that of `id`. Every share must come back through [`Self::give_back`].
     pub fn take(&mut self, id: BodyId, sharing: Sharing) -> Vec<Share> {
         let Some(own) = self.bodies.get_mut(&id).and_then(|body| body.share(id, BACKLOG_MAX)) else { return vec![] };
         let limit = own.len;
+        let has_sha256 = own.hashes.has_sha256();
         let mut shares = vec![own];
         if sharing != Sharing::None && limit >= SHARE_MIN {
             let mut others: Vec<_> = self.bodies.iter_mut().filter(|(_, body)| body.can_join(sharing)).collect();
-            others.sort_by_key(|(_, body)| Reverse(body.len));
+            others.sort_by_key(|(_, body)| (body.has_sha256() != has_sha256, Reverse(body.len)));
             others.truncate(LANES_MAX - 1);
             shares.extend(others.into_iter().filter_map(|(id, body)| body.share(*id, limit)));
         }
@@ -157,7 +159,7 @@ impl Backlogs {
             body.chunks.pop_front_if(|chunk| chunk.is_empty());
         }
         body.len -= share.len;
-        body.md5 = Some(share.md5.clone());
+        body.hashes = Some(share.hashes.clone());
         body.waiter.take()
     }
 
@@ -177,12 +179,16 @@ impl Backlog {
         self.len > BACKLOG_MAX || self.chunks.len() > CHUNKS_MAX
     }
 
+    fn has_sha256(&self) -> bool {
+        self.hashes.as_ref().is_some_and(Hashes::has_sha256)
+    }
+
     fn can_join(&self, sharing: Sharing) -> bool {
-        self.md5.is_some() && self.len >= SHARE_MIN && (sharing == Sharing::All || !self.is_due())
+        self.hashes.is_some() && self.len >= SHARE_MIN && (sharing == Sharing::All || !self.is_due())
     }
 
     fn share(&mut self, id: BodyId, limit: usize) -> Option<Share> {
-        let mut share = Share { id, md5: self.md5.take()?, pieces: Vec::new(), len: 0 };
+        let mut share = Share { id, hashes: self.hashes.take()?, pieces: Vec::new(), len: 0 };
         for chunk in &self.chunks {
             let len = chunk.len().min(limit - share.len);
             if len == 0 {

@@ -1,4 +1,4 @@
-//! Hashes the MD5 of concurrent bodies together, in the lanes of a [`Kernel`].
+//! Computes the MD5 and SHA-256 of concurrent bodies together, in the lanes of [`Kernels`].
 //!
 //! Bodies are rarely ready at the same instant, so each leaves a short backlog unhashed. The first to exceed its limit
 //! runs a *batch*: it hashes its own backlog and those of the others, on its own thread. The pool has no task and no
@@ -23,7 +23,8 @@ use std::task::{Poll, Waker};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use holdfast_gateway_lanes::{Input, Kernel, Md5};
+pub use holdfast_gateway_lanes::BodyDigests;
+use holdfast_gateway_lanes::{Hashes, Kernels};
 use holdfast_wire::seam::scheduler;
 use parking_lot::Mutex;
 
@@ -32,52 +33,39 @@ use self::backlogs::{Backlogs, BodyId, Share, Sharing};
 /// The long bodies that one gateway is receiving. Cheap to clone.
 #[derive(Clone)]
 pub struct HashPool {
-    kernel: Kernel,
+    kernels: Kernels,
     backlogs: Arc<Mutex<Backlogs>>,
 }
 
 impl Default for HashPool {
     fn default() -> Self {
-        Self { kernel: Kernel::detect(), backlogs: Arc::default() }
+        Self { kernels: Kernels::detect(), backlogs: Arc::default() }
     }
 }
 
 impl HashPool {
     /// Adds a body. Its MD5 is always computed.
     pub(super) fn open(&self, with_sha256: bool) -> PooledHasher {
-        let sha256 = with_sha256.then(|| ring::digest::Context::new(&ring::digest::SHA256));
-        PooledHasher { id: self.backlogs.lock().open(), pool: self.clone(), kept: Some(Md5::default()), sha256 }
+        PooledHasher { id: self.backlogs.lock().open(), pool: self.clone(), kept: Some(Hashes::new(with_sha256)) }
     }
 }
 
-/// The digests of a whole body.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct BodyDigests {
-    pub md5: [u8; 16],
-    /// `None` unless it was requested.
-    pub sha256: Option<[u8; 32]>,
-}
-
-/// The MD5 of one body. Dropping it removes the body from the pool.
+/// The hashes of one body. Dropping it removes the body from the pool.
 pub(super) struct PooledHasher {
     pool: HashPool,
     id: BodyId,
     /// The state, while the body is hashed alone. Otherwise the pool has it.
-    kept: Option<Md5>,
-    sha256: Option<ring::digest::Context>,
+    kept: Option<Hashes>,
 }
 
 impl PooledHasher {
     /// Appends `chunk`, and returns when the backlog is within its limits. `is_bottleneck` means that the chunk had to
     /// wait for the hashing of the one before.
     pub async fn update(&mut self, chunk: &Bytes, is_bottleneck: bool) {
-        if let Some(sha256) = &mut self.sha256 {
-            sha256.update(chunk);
-        }
         let is_alone = self.pool.backlogs.lock().count(self.id, chunk.len());
         let stays_alone = is_alone || (is_bottleneck && scheduler::is_one_free());
-        if stays_alone && let Some(md5) = &mut self.kept {
-            return md5.update(chunk);
+        if stays_alone && let Some(hashes) = &mut self.kept {
+            return self.pool.kernels.update(&mut [(hashes, &[&chunk[..]][..])]);
         }
         self.pool.backlogs.lock().push(self.id, self.kept.take(), chunk.clone());
         if stays_alone {
@@ -96,15 +84,15 @@ impl PooledHasher {
         self.kept.is_none()
     }
 
-    /// Returns the digest, or `None` if a batch with this body panicked.
+    /// Returns the digests, or `None` if a batch with this body panicked.
     pub async fn finish(mut self) -> Option<BodyDigests> {
         if self.is_sharing() {
             self.withdraw(sharing).await;
         }
         let mean_lanes = self.pool.backlogs.lock().mean_lanes();
-        tracing::debug!(kernel = self.pool.kernel.name(), mean_lanes, "computed the MD5 of a long body");
-        let sha256 = self.sha256.take().and_then(|sha256| sha256.finish().as_ref().try_into().ok());
-        Some(BodyDigests { md5: self.kept.take()?.finish(), sha256 })
+        let kernels = &self.pool.kernels;
+        tracing::debug!(md5 = kernels.md5_name(), sha256 = kernels.sha256_name(), mean_lanes, "hashed a long body");
+        self.kept.take().map(Hashes::finish)
     }
 
     /// Hashes the whole backlog, and takes the state out of the pool.
@@ -147,11 +135,12 @@ struct Batch<'a> {
 
 impl Batch<'_> {
     fn run(mut self) {
-        let mut lanes: Vec<(&mut Md5, Vec<&[u8]>)> = Vec::with_capacity(self.shares.len());
-        for Share { md5, pieces, .. } in &mut self.shares {
-            lanes.push((md5, pieces.iter().map(|piece| &piece[..]).collect()));
+        let mut lanes: Vec<(&mut Hashes, Vec<&[u8]>)> = Vec::with_capacity(self.shares.len());
+        for Share { hashes, pieces, .. } in &mut self.shares {
+            lanes.push((hashes, pieces.iter().map(|piece| &piece[..]).collect()));
         }
-        self.pool.kernel.update(lanes.iter_mut().map(|(md5, pieces)| Input::new(md5, pieces)).collect());
+        let mut bodies: Vec<_> = lanes.iter_mut().map(|(hashes, pieces)| (&mut **hashes, pieces.as_slice())).collect();
+        self.pool.kernels.update(&mut bodies);
         self.is_hashed = true;
     }
 }

@@ -4,6 +4,7 @@ use std::task::{Context, Wake};
 
 use futures::future::join_all;
 use futures::{FutureExt, stream};
+use holdfast_gateway_lanes::LANES_MAX;
 use holdfast_wire::seam::Scheduler;
 use http::HeaderMap;
 use md5::Digest;
@@ -29,6 +30,10 @@ fn expected(bytes: &[u8]) -> [u8; 16] {
 
 fn md5_only(bytes: &[u8]) -> BodyDigests {
     BodyDigests { md5: expected(bytes), sha256: None }
+}
+
+fn with_sha256(bytes: &[u8]) -> BodyDigests {
+    BodyDigests { md5: expected(bytes), sha256: Some(sha2::Sha256::digest(bytes).into()) }
 }
 
 fn chunks(body: &Bytes, len: usize) -> Vec<Bytes> {
@@ -180,20 +185,64 @@ fn a_body_that_is_due_is_left_to_its_own_thread_while_one_is_free() {
 #[test]
 fn a_body_may_change_between_hashing_alone_and_together_at_any_byte() {
     let (pool, bodies) = (HashPool::default(), [content(1, 3 * MIB), content(2, 3 * MIB)]);
-    let mut streams = [pool.open(false), pool.open(false)];
+    let mut streams = [pool.open(true), pool.open(true)];
     for (number, start) in (0..3 * MIB).step_by(100_003).enumerate() {
-        for (at, (md5, body)) in streams.iter_mut().zip(&bodies).enumerate() {
+        for (at, (hasher, body)) in streams.iter_mut().zip(&bodies).enumerate() {
             let chunk = body.slice(start..body.len().min(start + 100_003));
             let is_bottleneck = number % (5 + 2 * at) > 3;
-            md5.update(&chunk, is_bottleneck).now_or_never().unwrap();
-            assert_eq!(md5.kept.is_some(), is_bottleneck);
+            hasher.update(&chunk, is_bottleneck).now_or_never().unwrap();
+            assert_eq!(hasher.kept.is_some(), is_bottleneck);
         }
     }
-    for (md5, body) in streams.into_iter().zip(bodies) {
-        assert_eq!(md5.finish().now_or_never().unwrap(), Some(md5_only(&body)));
+    for (hasher, body) in streams.into_iter().zip(bodies) {
+        assert_eq!(hasher.finish().now_or_never().unwrap(), Some(with_sha256(&body)));
     }
     assert!(mean_lanes(&pool) > 1.0);
     assert!(pool.backlogs.lock().is_empty());
+}
+
+#[test]
+fn signed_and_unsigned_bodies_that_start_and_end_at_different_times_get_their_own_digests() {
+    let pool = HashPool::default();
+    let is_signed = |number: usize| !number.is_multiple_of(3);
+    let body = |number: usize| content(number, MIB + number * 40_009);
+    let mut running = Vec::new();
+    for turn in 0.. {
+        if turn < 12 {
+            running.push((turn, pool.open(is_signed(turn)), chunks(&body(turn), 50_001 + 7001 * turn).into_iter()));
+        }
+        for (number, mut hasher, mut rest) in std::mem::take(&mut running) {
+            if let Some(chunk) = rest.next() {
+                hasher.update(&chunk, false).now_or_never().unwrap();
+                running.push((number, hasher, rest));
+            } else {
+                let digests = if is_signed(number) { with_sha256(&body(number)) } else { md5_only(&body(number)) };
+                assert_eq!(hasher.finish().now_or_never().unwrap(), Some(digests));
+            }
+        }
+        if running.is_empty() {
+            break;
+        }
+    }
+    assert!(mean_lanes(&pool) > 2.0, "{}", mean_lanes(&pool));
+}
+
+#[test]
+fn a_batch_prefers_bodies_that_need_the_same_hashes() {
+    for is_signed in [false, true] {
+        let pool = HashPool::default();
+        let mut alike: Vec<_> = (0..LANES_MAX).map(|_| pool.open(is_signed)).collect();
+        let mut other = pool.open(!is_signed);
+        other.update(&content(0, BACKLOG_MAX), false).now_or_never().unwrap();
+        for hasher in &mut alike {
+            hasher.update(&content(1, BACKLOG_MAX / 2), false).now_or_never().unwrap();
+        }
+
+        alike.pop().unwrap().finish().now_or_never().unwrap().unwrap();
+
+        assert!(alike.iter().all(|hasher| unhashed(hasher) == 0));
+        assert_eq!(unhashed(&other), BACKLOG_MAX);
+    }
 }
 
 #[test]

@@ -7,43 +7,9 @@
 
 use std::hint::black_box;
 
-/// The length of a block in bytes.
-pub const BLOCK: usize = 64;
-
-pub type Block = [u8; BLOCK];
-pub type State = [u32; 4];
-
-/// The state of one stream, and its next blocks.
-pub struct Lane<'a> {
-    pub state: &'a mut State,
-    pub blocks: &'a [Block],
-}
-
-/// Compresses up to [`LANES_MAX`](crate::LANES_MAX) lanes that have the same number of blocks.
-pub type Compress = fn(&mut [Lane<'_>]);
-
-/// The compression function with one set of vector instructions.
-pub struct VectorKernel {
-    pub name: &'static str,
-    /// Fewer streams are faster in scalar registers than in a vector that is mostly empty.
-    pub lanes_min: usize,
-    pub compress: Compress,
-}
-
-/// One 32-bit word from each of `N` streams. All operations work on each lane separately.
-pub trait Words<const N: usize>: Copy {
-    fn from_lanes(lanes: [u32; N]) -> Self;
-    fn to_lanes(self) -> [u32; N];
-    /// The 16 little-endian words of each lane's block.
-    fn transpose(blocks: [&Block; N]) -> [Self; 16];
-    /// Wraps around.
-    fn add(self, other: Self) -> Self;
-    fn and(self, other: Self) -> Self;
-    fn or(self, other: Self) -> Self;
-    fn xor(self, other: Self) -> Self;
-    /// `bits` is from 1 to 31, and a constant after inlining.
-    fn rotate_left(self, bits: u32) -> Self;
-}
+use super::Md5;
+use crate::stream::{BLOCK, Lane};
+use crate::words::Words;
 
 /// The integer part of 2³² × |sin(step + 1)|.
 #[rustfmt::skip]
@@ -65,7 +31,7 @@ const WORD_ORDER: [(usize, usize); 4] = [(0, 1), (1, 5), (5, 3), (0, 7)];
 /// Compresses the blocks of 1 to `N × GROUPS` lanes, which must all have the same number of them. The groups do not
 /// depend on each other, so the processor works on one while another waits for a result.
 #[inline(always)]
-pub fn compress<W: Words<N>, const N: usize, const GROUPS: usize>(lanes: &mut [Lane<'_>]) {
+pub fn compress<W: Words<N>, const N: usize, const GROUPS: usize>(lanes: &mut [Lane<'_, Md5>]) {
     let count = lanes[0].blocks.len();
     assert!(lanes.len() <= N * GROUPS && lanes.iter().all(|lane| lane.blocks.len() == count));
     // Unused lanes read the blocks of the first, and their results are discarded.
@@ -150,50 +116,4 @@ fn step<W: Words<N>, const N: usize, const STEP: usize>(
         _ => early.add(d.xor(ones).or(b).xor(c)),
     };
     [d, sum.rotate_left(ROTATIONS[STEP / 16][STEP % 4]).add(b), b, c]
-}
-
-impl Words<1> for u32 {
-    #[inline(always)]
-    fn from_lanes([word]: [u32; 1]) -> Self {
-        word
-    }
-
-    #[inline(always)]
-    fn to_lanes(self) -> [u32; 1] {
-        [self]
-    }
-
-    #[inline(always)]
-    fn transpose([block]: [&Block; 1]) -> [Self; 16] {
-        let mut words = [0; 16];
-        for at in 0..16 {
-            words[at] = Self::from_le_bytes(block.as_chunks().0[at]);
-        }
-        words
-    }
-
-    #[inline(always)]
-    fn add(self, other: Self) -> Self {
-        self.wrapping_add(other)
-    }
-
-    #[inline(always)]
-    fn and(self, other: Self) -> Self {
-        self & other
-    }
-
-    #[inline(always)]
-    fn or(self, other: Self) -> Self {
-        self | other
-    }
-
-    #[inline(always)]
-    fn xor(self, other: Self) -> Self {
-        self ^ other
-    }
-
-    #[inline(always)]
-    fn rotate_left(self, bits: u32) -> Self {
-        u32::rotate_left(self, bits)
-    }
 }
