@@ -21,6 +21,9 @@
 ##   make bench             benchmark a local cluster (docs/results/benchmarks.md). ARGS begins with one of these:
 ##                          peers, scale, identities, cache, erasure, rebuild, folder, events, kms, replication, sites or rewind; peers
 ##                            and kms use the servers of the suite `interop`, and PLOT=FILE draws peers, erasure or folder
+##                          peers --only ROWS: cp-http, cp-tls and cp-sse run `aws s3 cp` of 512 MiB (`--file-mib`); tls-user sends small
+##                            requests with TLS and a policy; network counts the bytes between up to twelve nodes. `--against BINARY`
+##                            adds another build
 ##                          measure: optimized microbenchmarks of the log, index, blobs and gateway
 ##                          parsers: the CPU time and peak memory of every parser at two sizes of input
 ##                          flood: the latency of GETs while each listener is flooded, under a memory cap

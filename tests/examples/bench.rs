@@ -47,7 +47,7 @@ struct Arguments {
     /// Only cases whose name contains one of these (`put-4KiB`, `get`, `-32`; for `events`: `cpu`, `latency`,
     /// `backlog`; for `replication`: `lag`, `distant`, `large`, `switch`; for `erasure`: `disk`, `get`, `down`, `put`,
     /// `latency`, `refill`; for `scale`: `blobs` or a row's name; for `rebuild`: `6`, `12`, `24`; for `identities`: `cluster`, `sites`; for `peers`
-    /// also `prefixes`, `parts`, `aws-up`, `aws-down`).
+    /// a row's name, or `cp-http`, `cp-tls`, `cp-sse`, `tls-user`, `network`, `prefixes`, `parts`, `aws`).
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     /// Also write the figures as JSON.
@@ -80,8 +80,11 @@ struct Arguments {
     /// The stores that `peers` compares with, if they are installed.
     #[arg(long, value_enum, value_delimiter = ',', default_value = "minio,seaweedfs,garage,ceph")]
     peers: Vec<peers::Peer>,
+    /// The size in MiB of the file that `aws s3 cp` copies in the main workloads of `peers`.
+    #[arg(long, default_value_t = 512, value_parser = clap::value_parser!(u64).range(1..))]
+    file_mib: u64,
     /// Rounds per binary or store in a comparison. Without `--only`, the minor workloads of `peers` get a third.
-    #[arg(long, default_value_t = 10, default_value_ifs = [("figure", "peers", "3"), ("figure", "scale", "3")])]
+    #[arg(long, default_value_t = 10, default_value_ifs = [("figure", "peers", "7"), ("figure", "scale", "3")])]
     turns: usize,
     /// Seconds between filling and measuring in the first table of `scale`. CPU time in this pause counts as filling.
     #[arg(long, default_value_t = 60)]
@@ -276,6 +279,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
                 old: arguments.against.clone(),
                 peers: arguments.peers.clone(),
                 span,
+                file_mib: arguments.file_mib,
                 turns: arguments.turns,
                 minor_turns: if arguments.only.is_empty() { arguments.turns.div_ceil(3) } else { arguments.turns },
                 has_floors: !arguments.no_floors,

@@ -10,7 +10,7 @@ use hdrhistogram::Histogram;
 use http::{Method, StatusCode};
 use tokio::task::JoinSet;
 
-use crate::client::raw::{Call, Raw, Reply};
+use crate::client::raw::{Call, Raw, Reply, Wire};
 use crate::client::sign::Keys;
 use crate::client::xml;
 use crate::rng::Rng;
@@ -33,6 +33,8 @@ pub enum Kind {
     Delete,
     /// Get whole objects.
     Get,
+    /// Get whole objects, each on a new connection.
+    Connect,
     Head,
     /// List everything, page by page, each client from the start.
     List,
@@ -101,6 +103,8 @@ pub struct Outcome {
 pub struct Target {
     /// `host:port` of every gateway.
     pub gateways: Vec<String>,
+    /// The network over which the gateways are reached, which may add TLS.
+    pub net: Wire,
     pub keys: Keys,
     pub bucket: String,
     /// The number of buckets. All but the first have their number appended to the name.
@@ -124,6 +128,7 @@ impl Target {
         let bytes = Rng::new(42).bytes((largest + SLACK) as usize).into();
         Self {
             gateways,
+            net: Wire::tcp(),
             keys,
             bucket: bucket.into(),
             buckets: 1,
@@ -134,6 +139,11 @@ impl Target {
             headers: Vec::new(),
             bytes,
         }
+    }
+
+    /// A client of gateway number `at`, counted in a circle.
+    pub fn client(&self, at: usize, timeout: Duration) -> Raw {
+        Raw::over(self.net.clone(), &self.gateways[at % self.gateways.len()], self.keys.clone(), timeout)
     }
 
     /// The deterministic content of object `number`.
@@ -194,6 +204,10 @@ impl Client {
                 self.ask(call).await.map_or_else(StepResult::Failed, |_| StepResult::Right { bytes: 0, keys: 0 })
             }
             Kind::Get => self.get().await,
+            Kind::Connect => {
+                self.raw.disconnect();
+                self.get().await
+            }
             Kind::Head => self.head().await,
             Kind::List => self.list("").await,
             Kind::Prefixes => self.prefixes().await.unwrap_or_else(StepResult::Failed),
@@ -384,10 +398,9 @@ pub async fn run(target: &Target, case: &Case) -> Outcome {
     let started = Instant::now();
     let mut clients = JoinSet::new();
     for number in 0..case.clients {
-        let gateway = &target.gateways[number as usize % target.gateways.len()];
         let client = Client {
             target: target.clone(),
-            raw: Raw::new(gateway, target.keys.clone(), Duration::from_secs(120)),
+            raw: target.client(number as usize, Duration::from_secs(120)),
             rng: Rng::new(u64::from(number) + 1),
             case: case.clone(),
             next: Arc::clone(&next),
@@ -411,4 +424,44 @@ pub async fn run(target: &Target, case: &Case) -> Outcome {
     }
     sum.elapsed = started.elapsed();
     sum
+}
+
+#[cfg(test)]
+mod tests {
+    use std::convert::Infallible;
+
+    use http_body_util::Empty;
+    use hyper::server::conn::http1;
+    use hyper::service::service_fn;
+    use hyper_util::rt::TokioIo;
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    /// The connections over which one client gets five empty objects.
+    async fn connections(kind: Kind) -> usize {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let keys = Keys { access: "access".into(), secret: "secret".into() };
+        let target = Target::new(vec![listener.local_addr().unwrap().to_string()], keys, "bucket", 0);
+        let case = Case { kind, size: 0, clients: 1, objects: 1, span: Duration::from_secs(60), operations: Some(5) };
+
+        let mut served = JoinSet::new();
+        let serve = async {
+            while let Ok((stream, _)) = listener.accept().await {
+                let empty = service_fn(|_| async { Ok::<_, Infallible>(http::Response::new(Empty::<Bytes>::new())) });
+                served.spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), empty));
+            }
+        };
+        tokio::select! {
+            outcome = run(&target, &case) => assert_eq!(outcome.operations, 5, "{outcome:?}"),
+            () = serve => panic!("the listener has failed"),
+        }
+        served.len()
+    }
+
+    #[tokio::test]
+    async fn only_connect_opens_a_connection_for_each_request() {
+        assert_eq!(connections(Kind::Get).await, 1);
+        assert_eq!(connections(Kind::Connect).await, 5);
+    }
 }

@@ -64,6 +64,15 @@ pub fn loopback_sent() -> io::Result<u64> {
     sent.ok_or_else(|| io::Error::other("there is no loopback interface"))
 }
 
+/// TCP connections that have been accepted in this network namespace.
+pub fn connections_accepted() -> io::Result<u64> {
+    let counters = std::fs::read_to_string("/proc/net/snmp")?;
+    let mut lines = counters.lines().filter(|line| line.starts_with("Tcp:")).map(str::split_whitespace);
+    let column = lines.next().and_then(|mut names| names.position(|name| name == "PassiveOpens"));
+    let accepted = column.and_then(|column| lines.next()?.nth(column)?.parse().ok());
+    accepted.ok_or_else(|| io::Error::other("the kernel does not count TCP connections"))
+}
+
 /// Resets [`Usage::peak_rss`].
 pub fn reset_peak(pid: u32) -> io::Result<()> {
     std::fs::write(format!("/proc/{pid}/clear_refs"), "5")

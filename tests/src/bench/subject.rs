@@ -9,7 +9,7 @@ use super::Measured;
 use super::load::{self, Case, Kind, Outcome, Target};
 use super::meter::{self, Usage};
 use super::report::{Cost, Row};
-use crate::client::raw::{Call, Raw};
+use crate::client::raw::Call;
 use crate::cluster::Cluster;
 use crate::cluster::node::Node;
 
@@ -32,7 +32,7 @@ impl Subject {
 
     pub async fn make_buckets(&self) -> Measured<()> {
         let make = async |first: u64| -> Measured<()> {
-            let mut raw = Raw::new(&self.target.gateways[0], self.target.keys.clone(), Duration::from_secs(60));
+            let mut raw = self.target.client(0, Duration::from_secs(60));
             for number in (first..self.target.buckets).step_by(MAKERS as usize) {
                 let made = raw.call(Call::bucket(Method::PUT, &self.target.bucket_of(number))).await?;
                 if !made.status.is_success() {

@@ -212,6 +212,11 @@ impl Raw {
         self.connection = None;
     }
 
+    /// Makes the next request use a new connection.
+    pub fn disconnect(&mut self) {
+        self.connection = None;
+    }
+
     /// The gateway's address.
     pub fn authority(&self) -> &str {
         &self.authority

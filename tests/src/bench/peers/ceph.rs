@@ -5,8 +5,7 @@ use super::site::{NODES, Site};
 use crate::bench::Measured;
 use crate::cluster::tool;
 
-pub async fn start() -> Measured<Option<Site>> {
-    let Some(mut site) = Site::new("Ceph", "radosgw", "--version")? else { return Ok(None) };
+pub async fn start(mut site: Site) -> Measured<Site> {
     let (file, home) = (site.path("ceph.conf"), site.path(""));
     let uuid = |number: usize| format!("00000000-0000-4000-8000-{number:012}");
     let monitor = format!("v2:127.0.0.1:{}", site.ports.of(0).peer);
@@ -51,5 +50,5 @@ pub async fn start() -> Measured<Option<Site>> {
         site.start("radosgw", &["-c", &file, "--foreground", "--id", &format!("rgw{at}"), "--rgw-frontends", &front])?;
     }
     site.answers().await?;
-    Ok(Some(site))
+    Ok(site)
 }

@@ -5,8 +5,7 @@ use crate::bench::Measured;
 use crate::cluster::{READY_WITHIN, tool};
 use crate::wait;
 
-pub async fn start() -> Measured<Option<Site>> {
-    let Some(mut site) = Site::new("Garage", "garage", "--version")? else { return Ok(None) };
+pub async fn start(mut site: Site) -> Measured<Site> {
     let files: Vec<String> = (0..NODES).map(|at| site.path(&format!("{at}.toml"))).collect();
     for (at, file) in files.iter().enumerate() {
         let (home, rpc) = (site.path(&at.to_string()), site.ports.of(at).peer);
@@ -41,5 +40,5 @@ pub async fn start() -> Measured<Option<Site>> {
     }
     garage(0, &["key", "import", "--yes", &site.keys.access, &site.keys.secret])?;
     garage(0, &["key", "allow", "--create-bucket", &site.keys.access])?;
-    Ok(Some(site))
+    Ok(site)
 }

@@ -2,22 +2,24 @@
 
 use std::io;
 use std::path::Path;
+use std::time::Duration;
 
-use http::StatusCode;
+use http::{Method, StatusCode};
 use tempfile::TempDir;
 
 use crate::bench::Measured;
 use crate::bench::load::Target;
 use crate::bench::subject::Subject;
-use crate::client::plain;
+use crate::client::raw::{Call, Raw, Signing, Wire};
 use crate::client::sign::Keys;
+use crate::cluster::CHANGE_WITHIN;
 use crate::cluster::node::Node;
 use crate::cluster::ports::Ports;
-use crate::cluster::{CHANGE_WITHIN, tool};
 use crate::wait;
 
 /// Nodes per store.
 pub const NODES: usize = 3;
+const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub struct Site {
     /// The store's name and version.
@@ -30,34 +32,26 @@ pub struct Site {
     pub gateways: usize,
     /// The environment of the processes that are started from now on.
     pub env: Vec<(String, String)>,
+    /// The network over which clients reach the gateways.
+    net: Wire,
     daemons: Vec<Node>,
     dir: TempDir,
 }
 
 impl Site {
-    /// Prints a notice and returns `None` if `program` is not installed. `version` is the argument that prints its
-    /// version.
-    pub fn new(name: &str, program: &str, version: &str) -> io::Result<Option<Self>> {
-        let said = match tool::run(program, &[version]) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                println!("{name} is left out: `{program}` is not on the PATH");
-                return Ok(None);
-            }
-            said => said?,
-        };
-        let mut numbers = said.split(|c: char| !c.is_ascii_digit() && c != '.' && c != '-');
-        let version = numbers.find(|word| word.contains('.')).unwrap_or_default().trim_matches(['.', '-']);
-        Ok(Some(Self {
-            name: format!("{name} {version}"),
+    pub fn new(name: &str, net: Wire) -> io::Result<Self> {
+        Ok(Self {
+            name: name.to_owned(),
             // Garage accepts only this format.
             keys: Keys { access: format!("GK{:024}", 1), secret: format!("{:064}", 2) },
             ports: Ports::take()?,
             host: "127.0.0.1".to_owned(),
             gateways: NODES,
             env: Vec::new(),
+            net,
             daemons: Vec::new(),
             dir: TempDir::with_prefix("holdfast-peer-")?,
-        }))
+        })
     }
 
     pub fn path(&self, name: &str) -> String {
@@ -81,16 +75,29 @@ impl Site {
 
     /// Waits until every gateway sends any response.
     pub async fn answers(&self) -> Measured<()> {
+        self.until_gateways("/", |_, _| true).await
+    }
+
+    /// Like [`until`](Self::until), for every gateway.
+    pub async fn until_gateways(&self, path: &str, expected: fn(StatusCode, &str) -> bool) -> Measured<()> {
         for at in 0..self.gateways {
-            self.until(&self.gateway(at), "/", |_, _| true).await?;
+            self.until(&self.net, &self.gateway(at), path, expected).await?;
         }
         Ok(())
     }
 
     /// Repeats a GET until its status and body are `expected`. After a timeout, it prints the ends of the logs.
-    pub async fn until(&self, address: &str, path: &str, expected: fn(StatusCode, &str) -> bool) -> Measured<()> {
-        let probe = async || match plain::get(address, path, None).await {
-            Ok((status, body)) if expected(status, &body) => Ok(()),
+    pub async fn until(
+        &self,
+        net: &Wire,
+        address: &str,
+        path: &str,
+        expected: fn(StatusCode, &str) -> bool,
+    ) -> Measured<()> {
+        let mut client = Raw::over(net.clone(), address, self.keys.clone(), PROBE_TIMEOUT);
+        let call = Call { path: path.to_owned(), signing: Signing::Anonymous, ..Call::bucket(Method::GET, "") };
+        let probe = async || match client.call(call.clone()).await {
+            Ok(reply) if expected(reply.status, &reply.text()) => Ok(()),
             other => Err(format!("{other:?}")),
         };
         let waited = wait::until(&format!("{path} of {}", self.name), CHANGE_WITHIN, probe).await;

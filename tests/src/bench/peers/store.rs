@@ -4,13 +4,16 @@ use std::any::Any;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use super::aws::{AwsCli, FILE_SIZE};
-use super::site::Site;
-use super::workload::{BLOCK, LARGEST, Load};
+use super::Plan;
+use super::aws::{AwsCli, Remote, Transfer};
+use super::own::OwnStore;
+use super::setup::{Contender, Security};
+use super::table::Column;
+use super::workload::{BLOCK, Load, Section};
 use crate::bench::load::{Case, Kind};
 use crate::bench::subject::Subject;
 use crate::bench::{Measured, erasure, meter};
-use crate::cluster::{CHANGE_WITHIN, Cluster, Options};
+use crate::cluster::{CHANGE_WITHIN, binary};
 use crate::wait;
 
 /// A store is quiet when it uses less than a tenth of a core for this long.
@@ -22,26 +25,23 @@ const CODED_WITHIN: Duration = Duration::from_secs(90);
 /// allocating its log, and does not yet have the lasting ones, such as reclaiming overwritten objects.
 const AGING_BYTES: u64 = 768 << 20;
 const AGING_WITHIN: Duration = Duration::from_secs(45);
-
-/// What the table says about a store.
-#[derive(Clone, Debug)]
-pub struct Column {
-    pub name: String,
-    /// A name that fits beside a bar.
-    pub label: String,
-    pub is_peer: bool,
-    /// Whether it is Holdfast with erasure coding.
-    pub is_coded: bool,
-}
+/// The size of the objects that show that a store accepts writes. They are large enough to be coded.
+const PROBE_SIZE: u64 = 2 * BLOCK;
 
 /// What a store did in one turn, and what that cost until its background work had ended.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Turn {
     pub cpu_us_per_op: f64,
     /// As the clients see it, without background work.
     pub ops_per_s: f64,
     /// Bytes of objects that the clients sent.
     pub uploaded: u64,
+    /// Bytes of objects that the clients sent or received, if every operation moves one object or part.
+    pub moved: u64,
+    /// Bytes that any process sent over loopback, including the clients.
+    pub sent: u64,
+    /// TCP connections that any process opened, including the clients.
+    pub connections: u64,
     /// Bytes that any process wrote to the disk.
     pub written: Option<u64>,
     /// The sum of the peaks of all processes, in bytes.
@@ -49,12 +49,16 @@ pub struct Turn {
 }
 
 pub struct Store {
-    pub column: Column,
+    pub name: String,
     subject: Subject,
+    /// The CA bundle, if the store uses TLS.
+    ca: Option<String>,
     /// The data directories, if the store is to keep fragments.
     coded: Vec<PathBuf>,
     /// The object sizes that have been preloaded.
     filled: Vec<u64>,
+    /// The rounds whose file `aws s3 cp` has uploaded.
+    uploaded_rounds: Vec<usize>,
     /// Whether it has taken [`AGING_BYTES`].
     is_aged: bool,
     /// Dropping it stops the processes and removes their data.
@@ -62,49 +66,61 @@ pub struct Store {
 }
 
 impl Store {
-    /// Starts this build, or the `old` one.
-    pub async fn holdfast(old: Option<PathBuf>, mut options: Options, is_coded: bool) -> Measured<Self> {
-        let label = format!("{}{}", if old.is_some() { "old " } else { "" }, if is_coded { "coded" } else { "copies" });
-        let column = Column { name: format!("Holdfast, {label}"), label, is_peer: false, is_coded };
-        options.env.extend(is_coded.then(|| ("HOLDFAST_ERASURE_DELAY".to_owned(), "0".to_owned())));
-        let cluster = match old {
-            Some(program) => Cluster::start_of(program, options).await?,
-            None => Cluster::start_with(options).await?,
+    pub async fn start(plan: &Plan, section: &Section, column: &Column, security: Security<'_>) -> Measured<Self> {
+        let largest = section.largest().max(PROBE_SIZE);
+        let mut store = match column.contender {
+            Contender::Holdfast { is_old, is_coded } => {
+                let program = plan.old.clone().filter(|_| is_old).map_or_else(binary::find, Ok)?;
+                let layout = section.setup.layout();
+                let own = OwnStore::start(program, plan.options.clone(), layout, is_coded, security).await?;
+                let coded = if is_coded { own.data_directories() } else { Vec::new() };
+                Self { coded, ..Self::new(column, own.subject(largest), security, Box::new(own)) }
+            }
+            Contender::Peer(peer) => {
+                let site = peer.start(&column.name, security).await?;
+                Self::new(column, site.subject(largest), security, Box::new(site))
+            }
         };
-        if is_coded {
-            cluster.turn_erasure_on("2+1", CHANGE_WITHIN).await?;
+
+        store.until_writable().await?;
+        if let Some(user) = security.user {
+            store.subject.target.keys = user.keys.clone();
+            store.until_writable().await?;
         }
-        let coded = cluster.nodes().filter(|_| is_coded).map(|node| node.data.clone()).collect();
-        let subject = Subject::of(&cluster, LARGEST);
-        Self { column, subject, coded, filled: Vec::new(), is_aged: false, _servers: Box::new(cluster) }.ready().await
+        // New keys start after the ones that are read.
+        store.subject.target.first = 10_000;
+        store.settle(0).await?;
+        Ok(store)
     }
 
-    pub async fn peer(site: Site) -> Measured<Self> {
-        let label = site.name.split(' ').next().unwrap_or_default().to_owned();
-        let column = Column { name: site.name.clone(), label, is_peer: true, is_coded: false };
-        let subject = site.subject(LARGEST);
-        Self { column, subject, coded: Vec::new(), filled: Vec::new(), is_aged: false, _servers: Box::new(site) }
-            .ready()
-            .await
+    fn new(column: &Column, mut subject: Subject, security: Security<'_>, servers: Box<dyn Any>) -> Self {
+        subject.target.net = security.net();
+        Self {
+            name: column.name.clone(),
+            subject,
+            ca: security.certificate.map(|certificate| certificate.ca.clone()),
+            coded: Vec::new(),
+            filled: Vec::new(),
+            uploaded_rounds: Vec::new(),
+            is_aged: false,
+            _servers: servers,
+        }
     }
 
     /// Waits until concurrent writes succeed through every gateway.
-    async fn ready(mut self) -> Measured<Self> {
+    async fn until_writable(&self) -> Measured<()> {
         let span = Duration::ZERO;
-        let case = Case { kind: Kind::Create, size: 2 * BLOCK, clients: 16, objects: 64, span, operations: None };
+        let case = Case { kind: Kind::Create, size: PROBE_SIZE, clients: 16, objects: 64, span, operations: None };
         let writes = async || {
             let made = self.subject.make_buckets().await;
             self.subject.fill(&case).await.map_err(|error| format!("{error}; creating the bucket: {made:?}"))
         };
-        wait::until(&format!("{} to accept writes", self.column.name), CHANGE_WITHIN, writes).await?;
-        // New keys start after the ones that are read.
-        self.subject.target.first = 10_000;
-        self.settle(0).await?;
-        Ok(self)
+        wait::until(&format!("{} to accept writes", self.name), CHANGE_WITHIN, writes).await?;
+        Ok(())
     }
 
-    /// Uploads what `load` reads, unless the store has it.
-    pub async fn prepare(&mut self, load: &Load, cli: Option<&AwsCli>) -> Measured<()> {
+    /// Uploads what `load` reads in this round, unless the store has it.
+    pub async fn prepare(&mut self, load: &Load, round: usize, cli: Option<&AwsCli>) -> Measured<()> {
         match load {
             Load::Requests(case) if case.objects > 0 && !self.filled.contains(&case.size) => {
                 let (copies, mut subject) = (self.copies().await, self.subject_of(case));
@@ -113,10 +129,13 @@ impl Store {
                 self.settle(copies).await?;
                 subject.run(&Case { span: case.span / 4, ..case.clone() }).await?;
             }
-            Load::CliDownload if !self.filled.contains(&FILE_SIZE) => {
-                self.turn(&Load::CliUpload, cli).await?;
+            Load::Cli(transfer) => {
+                cli.ok_or("`aws` is missing")?.prepare(transfer.size)?;
+                if !transfer.is_upload && !self.uploaded_rounds.contains(&round) {
+                    self.turn(&Load::Cli(Transfer { is_upload: true, ..*transfer }), round, cli).await?;
+                }
             }
-            _ => {}
+            Load::Requests(_) => {}
         }
         if let Load::Requests(case @ Case { kind: Kind::Mixed, .. }) = load
             && !std::mem::replace(&mut self.is_aged, true)
@@ -138,37 +157,41 @@ impl Store {
     }
 
     /// Fails if any request fails or returns wrong bytes.
-    pub async fn turn(&mut self, load: &Load, cli: Option<&AwsCli>) -> Measured<Turn> {
+    pub async fn turn(&mut self, load: &Load, round: usize, cli: Option<&AwsCli>) -> Measured<Turn> {
         let (copies, disk) = (self.copies().await, std::env::temp_dir());
         rustix::fs::sync();
         self.subject.pids.iter().try_for_each(|&pid| meter::reset_peak(pid))?;
         let (before, device) = (self.subject.usage()?, meter::device_written(&disk));
-        let (operations, ops_per_s, uploaded) = match load {
+        let sent = meter::loopback_sent()?;
+        let connections = meter::connections_accepted()?;
+
+        let (operations, turn) = match load {
             Load::Requests(case) => {
                 let mut subject = self.subject_of(case);
                 let row = subject.run(case).await?;
                 self.subject.target.first = subject.target.first;
-                (row.operations, row.ops_per_s, row.uploaded)
+                let moved = row.operations * case.size;
+                (row.operations, Turn { ops_per_s: row.ops_per_s, uploaded: row.uploaded, moved, ..Turn::default() })
             }
-            Load::CliUpload => {
-                let took = cli.ok_or("`aws` is missing")?.upload(&self.subject.target).await?;
-                self.filled.push(FILE_SIZE);
-                (1, 1.0 / took.as_secs_f64(), FILE_SIZE)
-            }
-            Load::CliDownload => {
-                let took = cli.ok_or("`aws` is missing")?.download(&self.subject.target).await?;
-                (1, 1.0 / took.as_secs_f64(), 0)
+            Load::Cli(transfer) => {
+                let remote = Remote { target: &self.subject.target, ca: self.ca.as_deref(), round };
+                let took = cli.ok_or("`aws` is missing")?.copy(*transfer, &remote).await?;
+                self.uploaded_rounds.extend(transfer.is_upload.then_some(round));
+                let uploaded = if transfer.is_upload { transfer.size } else { 0 };
+                (1, Turn { ops_per_s: 1.0 / took.as_secs_f64(), uploaded, moved: transfer.size, ..Turn::default() })
             }
         };
         self.settle(copies).await?;
+
         let after = self.subject.usage()?;
         let cpu_ms: u64 = before.iter().zip(&after).map(|(from, to)| to.cpu_ms.saturating_sub(from.cpu_ms)).sum();
         Ok(Turn {
             cpu_us_per_op: cpu_ms as f64 * 1e3 / operations.max(1) as f64,
-            ops_per_s,
-            uploaded,
+            sent: meter::loopback_sent()? - sent,
+            connections: meter::connections_accepted()? - connections,
             written: meter::device_written(&disk).zip(device).map(|(after, before)| after - before),
             peak_memory: after.iter().map(|usage| usage.peak_rss).sum(),
+            ..turn
         })
     }
 
