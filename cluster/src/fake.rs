@@ -353,6 +353,7 @@ impl FakeNode {
                         range: (0, len),
                         applied: 1,
                         delivery: Default::default(),
+                        plan: Default::default(),
                     },
                     bytes.into(),
                 ));

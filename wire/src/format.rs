@@ -82,6 +82,9 @@ pub const LIFECYCLE_TURNS_FORMAT: u8 = 5;
 pub const EARLY_SPLIT_FORMAT: u8 = 5;
 /// Every node knows [`Request::ListShards`](crate::request::Request::ListShards).
 pub const LIST_SHARDS_FORMAT: u8 = 5;
+/// Every node knows [`Read::Gather`](crate::request::Read::Gather) and
+/// [`Request::KeepBlobs`](crate::request::Request::KeepBlobs).
+pub const GATHER_FORMAT: u8 = 5;
 /// Users and roles are assigned to tenants, and tenants have limits.
 pub const TENANT_FORMAT: u8 = 5;
 /// Two sites exchange only what has changed, report once for all buckets, and switch roles in one row.

@@ -4,6 +4,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
+use holdfast_fragments::assemble::HolderLink;
 use holdfast_wire::context::{self, SpanSide};
 use holdfast_wire::id::NodeId;
 use holdfast_wire::request::Request;
@@ -28,6 +29,8 @@ pub struct NodeLink {
     /// Whether the node runs in this process.
     pub local: bool,
     pub address: String,
+    /// The node as a source of blocks.
+    pub(super) holder: Arc<HolderLink>,
     service: Arc<dyn Service>,
     open: AtomicU32,
 }
@@ -35,7 +38,8 @@ pub struct NodeLink {
 impl NodeLink {
     /// A link to `node` behind `service`.
     pub fn new(node: NodeId, local: bool, address: String, service: Arc<dyn Service>) -> Self {
-        Self { node, local, address, service, open: AtomicU32::new(0) }
+        let holder = HolderLink::new(service.clone(), local);
+        Self { node, local, address, holder, service, open: AtomicU32::new(0) }
     }
 
     /// For requests to the paths that nodes use among themselves. They are not counted as open calls.

@@ -5,6 +5,7 @@
 //! lasts until it has left its groups or its stream ends. The replica in this process, if there is one, is subscribed to
 //! and called directly.
 
+mod holders;
 mod link;
 mod shards;
 mod slow_voters;

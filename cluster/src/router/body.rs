@@ -11,11 +11,11 @@ use holdfast_wire::error::CallError;
 use holdfast_wire::id::{NodeId, Seq};
 use holdfast_wire::request::{Freshness, GetObject, Read, ReadRequest, Request, Response};
 use holdfast_wire::service::Body;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::core::{LatencyClass, RouterCore};
 use super::metrics;
-use super::query::ReplicaQuery;
+use super::query::{ReplicaQuery, ReplicaResponse};
 use crate::membership::OpenCall;
 
 /// A replica that sends no data for this long, while data is being requested, has failed.
@@ -105,8 +105,31 @@ impl ResumableBody {
         self.continuations += 1;
         metrics::count(&self.core.metrics.continuations);
         self.failed.push(self.open.node());
-        let read = Read::Get(self.get.clone().resumed(self.seq, self.next, self.left));
-        let (point, seen) = (self.point, self.seen);
+
+        let get = self.get.clone().resumed(self.seq, self.next, self.left);
+        let deadline = self.core.deadline();
+        let read = self.core.object_read(self.point, get.clone());
+        let mut asked = self.ask(read, deadline).await?;
+        if !self.core.follow_plan(self.point, &mut asked).await {
+            asked = self.ask(Read::Get(get), deadline).await?;
+        }
+
+        match asked.response {
+            Response::Object { object, range, .. }
+                if object.summary.seq == self.seq && range == (self.next, self.left) =>
+            {
+                self.body = asked.body;
+                self.open = asked.open;
+                Ok(())
+            }
+            // The version has since been removed for good, so the remaining bytes are gone.
+            _ => Err(failure),
+        }
+    }
+
+    async fn ask(&mut self, read: Read, deadline: Instant) -> Result<ReplicaResponse, CallError> {
+        let point = self.point;
+        let seen = self.seen;
         let ask = ReplicaQuery {
             group: &|view| view.shard_of(point),
             request: &|group, deadline_ms| {
@@ -123,19 +146,8 @@ impl ResumableBody {
             },
             pace: LatencyClass::Object,
             avoid: &self.failed,
-            deadline: self.core.deadline(),
+            deadline,
         };
-        let asked = self.core.ask(ask).await.map_err(|error| CallError::Unknown { reason: error.to_string() })?;
-        match asked.response {
-            Response::Object { object, range, .. }
-                if object.summary.seq == self.seq && range == (self.next, self.left) =>
-            {
-                self.body = asked.body;
-                self.open = asked.open;
-                Ok(())
-            }
-            // The version has since been removed for good, so the remaining bytes are gone.
-            _ => Err(failure),
-        }
+        self.core.ask(ask).await.map_err(|error| CallError::Unknown { reason: error.to_string() })
     }
 }

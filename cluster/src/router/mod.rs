@@ -14,6 +14,7 @@ mod delete;
 mod deletion;
 mod erasure;
 mod feed;
+mod gather;
 mod group;
 mod handover;
 mod history;

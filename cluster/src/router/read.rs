@@ -91,11 +91,23 @@ impl Router {
     /// Reads an object. `get.bucket` is replaced with the id of `bucket`.
     pub async fn get(&self, bucket: &Bucket, modes: RequestModes, get: GetObject) -> Result<FetchedObject, RouteError> {
         let core = &self.core;
-        let read = |bucket: &Bucket| Read::Get(GetObject { bucket: bucket.id, ..get.clone() });
-        let (asked, read, point) = core.read_key(bucket, &get.key, modes, core.deadline(), read).await?;
-        let Read::Get(read) = read else { unreachable!("a get was built") };
+        let deadline = core.deadline();
+        let mut may_gather = true;
+        let (asked, read, point) = loop {
+            let read = |bucket: &Bucket| {
+                let get = GetObject { bucket: bucket.id, ..get.clone() };
+                if may_gather { core.object_read(point_of(bucket, &get.key), get) } else { Read::Get(get) }
+            };
+            let (mut asked, read, point) = core.read_key(bucket, &get.key, modes, deadline, read).await?;
+            if core.follow_plan(point, &mut asked).await {
+                break (asked, read, point);
+            }
+            may_gather = false;
+        };
+
+        let (Read::Get(read) | Read::Gather(read)) = read else { unreachable!("a get was built") };
         match asked.response {
-            Response::Object { object, range, applied, delivery } => {
+            Response::Object { object, range, applied, delivery, .. } => {
                 let seen = Seq { group: asked.group, index: applied };
                 let body = if read.head {
                     futures::stream::empty().boxed()

@@ -48,6 +48,7 @@ impl FragmentReader {
 
     /// Streams the seat's block of each of `stripes`, clamped to the last stripe: exactly one item per stripe, which is
     /// empty if the seat has no bytes in it. An error ends the stream, and concerns only the stripe in whose place it is.
+    /// A data seat's blocks are also checked against the checksums of the upload.
     pub fn read(&self, stripes: Range<u64>) -> BoxStream<'static, Result<Bytes, BlobError>> {
         let left = stripes.start..stripes.end.min(self.footer().stripes());
         let chunks = self.chunks(left.clone());
@@ -71,11 +72,6 @@ impl FragmentReader {
         }
     }
 
-    /// Reports damage that the fragment's own checksums do not show.
-    pub(crate) fn mark_damaged(&self, damage: Damage) {
-        drop(self.0.corrupt(damage));
-    }
-
     fn chunks(&self, stripes: Range<u64>) -> BoxStream<'static, Result<Bytes, BlobError>> {
         let offset = |stripe: u64| stripe.saturating_mul(BLOCK as u64);
         self.0.stream(offset(stripes.start)..offset(stripes.end))
@@ -96,6 +92,10 @@ struct StripeCursor {
 impl StripeCursor {
     async fn block(&mut self) -> Result<Option<Bytes>, BlobError> {
         let Some(stripe) = self.left.next() else { return Ok(None) };
+        if self.reader.footer().agrees_with_original(stripe) == Some(false) {
+            return Err(self.reader.0.corrupt(Damage::Block(stripe)));
+        }
+
         let len = block_len(self.reader.len(), self.reader.kind(), stripe);
         if self.chunk.is_empty() && self.singly == 0 {
             match self.chunks.try_next().await {

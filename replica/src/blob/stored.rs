@@ -12,7 +12,7 @@ use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::planted::PlantedBug;
 
 use super::claim::BlobClaim;
-use super::error::{BlobError, Damage};
+use super::error::BlobError;
 use super::fragment_reader::FragmentReader;
 use super::reader::{BlobReader, InheritedLookup};
 use super::store::BlobStore;
@@ -67,13 +67,6 @@ impl LocalFile for StoredBlob {
         }
     }
 
-    fn checks_original(&self, stripe: u64) -> bool {
-        match self {
-            Self::Copy(_) => true,
-            Self::Fragment(fragment) => fragment.footer().agrees_with_original(stripe) == Some(true),
-        }
-    }
-
     fn copy_bytes(&self, range: Range<u64>) -> BoxStream<'static, Result<Bytes, CallError>> {
         match self {
             Self::Copy(copy) => copy.read(range).map_err(CallError::from).boxed(),
@@ -85,12 +78,6 @@ impl LocalFile for StoredBlob {
         match self {
             Self::Copy(_) => stream::empty().boxed(),
             Self::Fragment(fragment) => fragment.read(stripes).map_err(CallError::from).boxed(),
-        }
-    }
-
-    fn report_bad_block(&self, stripe: u64) {
-        if let Self::Fragment(fragment) = self {
-            fragment.mark_damaged(Damage::Block(stripe));
         }
     }
 }

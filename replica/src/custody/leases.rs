@@ -3,6 +3,9 @@
 //! A read opens its local files at once, but asks the other holders for a blob only when it gets there. The reading node
 //! therefore leases its blobs on the other members. A member that deletes a leased file opens it first, and serves it
 //! from that handle until the lease ends. A lease thus delays no deletion, and such a file never counts as a copy.
+//!
+//! A gateway that gathers fragments has no files open. It tells one replica at intervals that its download still lasts, and
+//! that replica leases the blobs on itself too.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -26,6 +29,8 @@ const RENEWAL_INTERVAL: Duration = Duration::from_secs(5);
 pub struct ReadLeases {
     /// Each read, with the time of its next renewal.
     reads: Mutex<Vec<(Weak<LeasedRead>, Instant)>>,
+    /// The blobs that gateways have asked to keep since the last renewals.
+    kept: Mutex<BTreeMap<GroupId, BTreeSet<BlobId>>>,
     granted: Mutex<BTreeMap<BlobId, GrantedLease>>,
 }
 
@@ -49,10 +54,16 @@ impl ReadLeases {
         read
     }
 
+    /// Leases the blobs of a gateway's download on this node, and makes them due once for the other members.
+    pub fn keep(&self, group: GroupId, blobs: Vec<BlobId>) {
+        self.kept.lock().entry(group).or_default().extend(blobs.iter().copied());
+        self.grant(blobs);
+    }
+
     /// The blobs whose leases have to be requested or renewed now. The reads that have ended are forgotten.
     pub fn take_due(&self) -> BTreeMap<GroupId, BTreeSet<BlobId>> {
         let now = Instant::now();
-        let mut due = BTreeMap::<GroupId, BTreeSet<BlobId>>::new();
+        let mut due = std::mem::take(&mut *self.kept.lock());
         self.reads.lock().retain_mut(|(read, renew_at)| {
             let Some(read) = read.upgrade() else { return false };
             if *renew_at <= now {

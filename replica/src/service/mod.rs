@@ -6,6 +6,7 @@ mod census;
 mod feed;
 mod format;
 mod join;
+mod object_body;
 mod peer;
 mod place;
 mod purged;
@@ -113,6 +114,10 @@ async fn answer(handler: Arc<Handler>, request: Request, body: Body) -> ServiceR
         }
         Request::DropBlob { group, blob } => {
             Box::pin(upload::drop_blob(&handler, group, blob)).await?;
+            done(Response::Done)
+        }
+        Request::KeepBlobs { group, blobs } => {
+            handler.custody.leases.keep(group, blobs);
             done(Response::Done)
         }
         Request::Read(read) => {

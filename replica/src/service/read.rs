@@ -3,10 +3,7 @@
 use std::cell::LazyCell;
 use std::sync::Arc;
 
-use bytes::Bytes;
-use futures::StreamExt;
 use futures::future::try_join_all;
-use futures::stream::BoxStream;
 use holdfast_cluster::router::merge_pages;
 use holdfast_wire::bucket::{Bucket, ReadMode};
 use holdfast_wire::bucket_query::PAGE_BUCKETS;
@@ -15,7 +12,6 @@ use holdfast_wire::encryption;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BucketId, GroupId, Seq};
 use holdfast_wire::migration::{KeySelection, MigrationStage, ShardBucketState};
-use holdfast_wire::object::{Object, Piece, PieceSource};
 use holdfast_wire::placement::HashRange;
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::replication::{Era, SiteRole};
@@ -27,9 +23,8 @@ use holdfast_wire::usage::BucketUsage;
 use tokio::task::yield_now;
 use tokio::time::Instant;
 
-use super::readable::{self, ReadableBlob};
+use super::object_body::{Assembly, ObjectBody};
 use super::{Handler, census};
-use crate::erasure::assemble;
 use crate::group::RaftGroup;
 use crate::index::CensusScan;
 
@@ -87,7 +82,7 @@ async fn fresh_group(
 /// The bucket that a read concerns; `None` for all buckets.
 fn bucket_of(read: &Read) -> Option<BucketId> {
     match read {
-        Read::Get(get) => Some(get.bucket),
+        Read::Get(get) | Read::Gather(get) => Some(get.bucket),
         Read::List(list) => Some(list.bucket),
         Read::ListVersions(list) => Some(list.bucket),
         Read::ListUploads(list) => Some(list.bucket),
@@ -140,7 +135,7 @@ async fn answer(handler: &Handler, group: &Arc<RaftGroup>, read: Read, asked: Op
         false => Err(moved(group)),
     };
     // The read of an object opens readers of its own.
-    if asked.is_some() || !matches!(read, Read::Get(_)) {
+    if asked.is_some() || !matches!(read, Read::Get(_) | Read::Gather(_)) {
         fits(reader.range())?;
     }
     // Nothing below depends on a member's role or era.
@@ -150,8 +145,11 @@ async fn answer(handler: &Handler, group: &Arc<RaftGroup>, read: Read, asked: Op
     }
     let home = home.flatten();
     let away = home.as_deref().is_some_and(|home| ShardBucketState::of(home) == ShardBucketState::Away);
+    let assembly = if matches!(read, Read::Gather(_)) { Assembly::ByCaller } else { Assembly::Here };
     match read {
-        Read::Get(_) | Read::List(_) | Read::ListVersions(_) if away => done(Response::NotRead(NotRead::Remote)),
+        Read::Get(_) | Read::Gather(_) | Read::List(_) | Read::ListVersions(_) if away => {
+            done(Response::NotRead(NotRead::Remote))
+        }
         Read::KeyStates { bucket, keys } => {
             // A request without a range was sent to this shard only.
             if let (KeySelection::These(keys), Some(home), None) = (&keys, &home, asked)
@@ -172,7 +170,7 @@ async fn answer(handler: &Handler, group: &Arc<RaftGroup>, read: Read, asked: Op
             Some(page) => done(Response::Records(page)),
             None => Err(CallError::unavailable("the shard does not have the bucket's replication settings yet")),
         },
-        Read::Get(get) => get_object(handler, group, home.as_deref(), get).await,
+        Read::Get(get) | Read::Gather(get) => get_object(handler, group, home.as_deref(), get, assembly).await,
         Read::List(list) => done(Response::Listed(reader.list(&list).map_err(CallError::unavailable)?)),
         Read::ListVersions(list) => {
             done(Response::ListedVersions(reader.list_versions(&list).map_err(CallError::unavailable)?))
@@ -246,6 +244,7 @@ async fn get_object(
     group: &Arc<RaftGroup>,
     home: Option<&Bucket>,
     get: GetObject,
+    assembly: Assembly,
 ) -> ServiceResponse {
     let not_read = |reason| Ok((Response::NotRead(reason), Body::empty()));
     for _ in 0..ATTEMPTS {
@@ -280,8 +279,18 @@ async fn get_object(
             RangeSpec::Stored { .. } => range,
             _ => encryption::stored_range(&object, range),
         };
-        let body = if get.head { Some(Body::empty()) } else { body(handler, group, &object, stored).await? };
+        let body = if get.head {
+            Some(ObjectBody::default())
+        } else {
+            ObjectBody::open(handler, group, &object, stored).await?
+        };
         if let Some(body) = body {
+            let (plan, body) = if assembly == Assembly::ByCaller && body.is_worth_gathering() {
+                (TrailingField(Some(Box::new(body.into_plan(group)))), Body::empty())
+            } else {
+                (TrailingField(None), body.into_bytes(handler, group.id()).await?)
+            };
+
             // The lookup may have seen a write that was applied after `applied` was read. The result is the state of
             // this key at the later of the two indexes.
             let seen = object.summary.seq;
@@ -296,68 +305,8 @@ async fn get_object(
                 None => None,
             };
             let (object, delivery) = (Box::new(object), TrailingField(delivery));
-            return Ok((Response::Object { object, range, applied, delivery }, body));
+            return Ok((Response::Object { object, range, applied, delivery, plan }, body));
         }
     }
     Err(CallError::NotHeld)
-}
-
-/// A contiguous part of a response body.
-enum ByteRun {
-    Inline(Bytes),
-    Blob(ReadableBlob, std::ops::Range<u64>),
-}
-
-/// The stored bytes of `range`; `None` if an inline body is gone because the object was replaced.
-async fn body(
-    handler: &Handler,
-    group: &Arc<RaftGroup>,
-    object: &Object,
-    (first, count): (u64, u64),
-) -> Result<Option<Body>, CallError> {
-    let mut runs = Vec::new();
-    let mut coded = Vec::new();
-    let mut at = 0;
-    for Piece { source, len } in &object.detail.pieces {
-        let from = first.max(at);
-        let to = (first + count).min(at + len);
-        if from < to {
-            let within = from - at..to - at;
-            match source {
-                PieceSource::Inline(number) => {
-                    match group.index().inline_body(*number).map_err(CallError::unavailable)? {
-                        Some(bytes) => {
-                            runs.push(ByteRun::Inline(bytes.slice(within.start as usize..within.end as usize)))
-                        }
-                        None => return Ok(None),
-                    }
-                }
-                PieceSource::Blob(blob) => {
-                    let opened = readable::open(&handler.custody, group.id(), *blob).await?;
-                    coded.extend(opened.is_assembled().then_some(*blob));
-                    runs.push(ByteRun::Blob(opened, within));
-                }
-            }
-        }
-        at += len;
-    }
-    if let [ByteRun::Inline(bytes)] = &runs[..] {
-        return Ok(Some(Body::from(bytes.clone())));
-    }
-    let assembled = matches!(runs.first(), Some(ByteRun::Blob(blob, _)) if blob.is_assembled());
-    let lease = (!coded.is_empty()).then(|| handler.custody.leases.begin(group.id(), coded));
-    // A part is read when its turn comes, so other nodes stream the fragments of only one part at a time.
-    let stream = futures::stream::iter(runs)
-        .flat_map(move |run| -> BoxStream<'static, Result<Bytes, CallError>> {
-            // The stream owns the lease.
-            let _lease = &lease;
-            match run {
-                ByteRun::Inline(bytes) => futures::stream::once(async move { Ok(bytes) }).boxed(),
-                ByteRun::Blob(blob, range) => blob.read(range),
-            }
-        })
-        .boxed();
-    // An error in place of the response makes the gateway try another replica.
-    let stream = if assembled { assemble::started(stream).await? } else { stream };
-    Ok(Some(Body { len: Some(count), stream }))
 }

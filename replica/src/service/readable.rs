@@ -72,6 +72,18 @@ impl ReadableBlob {
         matches!(self.access, BlobAccess::Assembled(..))
     }
 
+    pub fn id(&self) -> BlobId {
+        self.blob
+    }
+
+    /// The local file, if there is one.
+    pub fn into_file(self) -> Option<StoredBlob> {
+        match self.access {
+            BlobAccess::Copy(copy) => Some(StoredBlob::Copy(copy)),
+            BlobAccess::Assembled(fragment, _) => fragment.map(StoredBlob::Fragment),
+        }
+    }
+
     /// Streams the verified bytes of `range`. The only error is [`CallError::NotHeld`].
     pub fn read(self, range: Range<u64>) -> BoxStream<'static, Result<Bytes, CallError>> {
         let Self { group, blob, access } = self;

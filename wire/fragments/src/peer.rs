@@ -7,8 +7,8 @@ use futures::stream::BoxStream;
 use holdfast_wire::erasure::FragmentKind;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId};
-use holdfast_wire::service::Body;
-use holdfast_wire::transport::{Client, PeerTarget, decode, encode};
+use holdfast_wire::service::{Body, Service};
+use holdfast_wire::transport::{Client, PeerTarget, RemoteReplica, decode, encode};
 use serde::{Deserialize, Serialize};
 
 use crate::error::BlobError;
@@ -101,8 +101,18 @@ pub async fn read(
     id: BlobId,
     range: (u64, u64),
 ) -> Result<(u64, BoxStream<'static, Result<Bytes, CallError>>), CallError> {
+    read_from(&RemoteReplica::new(client.clone(), target.clone()), group, id, range).await
+}
+
+/// As [`read`], from a holder that may run in this process.
+pub async fn read_from(
+    holder: &dyn Service,
+    group: GroupId,
+    id: BlobId,
+    range: (u64, u64),
+) -> Result<(u64, BoxStream<'static, Result<Bytes, CallError>>), CallError> {
     let head = encode(&ReadHead { group, id, range: Some(range) });
-    let (answer, payload) = client.exchange(target, READ, head, Body::empty(), PROGRESS_TIMEOUT).await?;
+    let (answer, payload) = holder.exchange(READ, head, Body::empty(), PROGRESS_TIMEOUT).await?;
     let answer: BlobReadResponse = decode(&answer)?;
     Ok((answer.len, payload.stream))
 }

@@ -1,12 +1,14 @@
 //! The requests that a gateway sends to a replica, and their responses.
 
 mod pin;
+mod plan;
 mod read;
 mod repeat;
 mod root;
 mod write;
 
 pub use pin::ObjectPin;
+pub use plan::{FooterExcerpt, PlannedRun, ReadPlan};
 pub use read::*;
 pub use root::*;
 use serde::{Deserialize, Serialize};
@@ -74,6 +76,9 @@ pub enum Request {
     /// A listing of several shards. The response is their merged page, and any shard's error fails the request. Only
     /// for a cluster with [`LIST_SHARDS_FORMAT`](crate::format::LIST_SHARDS_FORMAT).
     ListShards(ListShards),
+    /// A download that follows a [`ReadPlan`] still lasts, so the node renews the leases of these blobs on itself and
+    /// on the members of `group`. Any node; the response is `Done`.
+    KeepBlobs { group: GroupId, blobs: Vec<BlobId> },
 }
 
 impl Request {
@@ -83,6 +88,7 @@ impl Request {
             Self::Write(_) => "write",
             Self::UploadBlob { .. } => "upload-blob",
             Self::DropBlob { .. } => "drop-blob",
+            Self::KeepBlobs { .. } => "keep-blobs",
             Self::Read(_) | Self::ListShards(_) => "read",
             Self::Root(_) | Self::AnonymousRoot(_) => "root",
             Self::View => "view",
@@ -116,6 +122,8 @@ pub enum Response {
         applied: u64,
         /// Set if the bucket is replicated.
         delivery: TrailingField<VersionDelivery>,
+        /// Only in a response to [`Read::Gather`]. The body is then empty.
+        plan: TrailingField<Box<ReadPlan>>,
     },
     /// To [`Read::Get`] of an object that does not exist, with the log index that the replica had applied.
     Absent(Seq),

@@ -54,6 +54,7 @@ impl Service for RemoteReplica {
                 | Request::AnonymousRoot(RootRequest::DeleteBucket { .. }) => CALL_TIMEOUT + SLACK,
                 Request::Feed(feed) => feed.wait() + CALL_TIMEOUT,
                 Request::DropBlob { .. }
+                | Request::KeepBlobs { .. }
                 | Request::Root(_)
                 | Request::AnonymousRoot(_)
                 | Request::View

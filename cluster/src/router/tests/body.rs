@@ -50,8 +50,13 @@ fn serve(request: &Request, bytes: u64, ends: BodyEnding) -> ScriptedReply {
         BodyEnding::Long => futures::stream::once(async { Ok(Bytes::from(vec![0; 2000])) }).boxed(),
     };
     let object = object(Seq { group: GroupId(1), index: 4 }, SIZE);
-    let response =
-        Response::Object { object: Box::new(object), range: (first, count), applied: 4, delivery: Default::default() };
+    let response = Response::Object {
+        object: Box::new(object),
+        range: (first, count),
+        applied: 4,
+        delivery: Default::default(),
+        plan: Default::default(),
+    };
     let body = Body { len: Some(count), stream: sent.chain(tail).boxed() };
     ScriptedReply::Body(Box::new(move |_| async move { Ok((response, body)) }.boxed()))
 }
@@ -173,8 +178,13 @@ async fn a_version_that_was_overwritten_is_not_continued_with_another() {
             }
             let newer = Box::new(object(Seq { group: GroupId(1), index: 9 }, SIZE));
             let bytes = Bytes::from(vec![9; 700]);
-            let response =
-                Response::Object { object: newer, range: (300, 700), applied: 9, delivery: Default::default() };
+            let response = Response::Object {
+                object: newer,
+                range: (300, 700),
+                applied: 9,
+                delivery: Default::default(),
+                plan: Default::default(),
+            };
             ScriptedReply::Now(Ok((response, bytes.into())))
         });
         let (got, error) = bytes(bench.get().await).await;

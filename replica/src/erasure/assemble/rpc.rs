@@ -9,15 +9,15 @@ use holdfast_wire::erasure::FragmentKind;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::service::Body;
-use holdfast_wire::transport::{Client, PeerTarget, decode, encode};
+use holdfast_wire::transport::{Client, PeerTarget, RemoteReplica, decode, encode};
 use tokio::time::timeout;
 
 use crate::blob::format::BLOCK;
 use crate::blob::peer::{FetchError, PROGRESS_TIMEOUT};
 use crate::blob::{BlobClaim, BlobForm, BlobStore, StoredBlob, fragment};
 
-/// Handles [`FRAGMENT`](super::FRAGMENT) by describing the local file and streaming the selected blocks, verified. The first block is
-/// verified before the response is sent.
+/// Handles [`FRAGMENT`](super::FRAGMENT) by describing the local file and streaming the selected blocks, verified.
+/// The first block is verified before the response is sent.
 pub async fn serve_fragment(store: &BlobStore, head: Bytes) -> Result<(Bytes, Body), CallError> {
     let request: FragmentRequest = decode(&head)?;
     serve_fragment_from(store.open_stored(request.group, request.id).await?.ok_or(CallError::NotHeld)?, head).await
@@ -58,7 +58,9 @@ pub async fn probe(
     group: GroupId,
     id: BlobId,
 ) -> Result<Option<crate::blob::HeldBlob>, CallError> {
-    match request(client, source, FragmentRequest { group, id, footer: false, blocks: None }, PROGRESS_TIMEOUT).await {
+    match request(&remote(client, source), FragmentRequest { group, id, footer: false, blocks: None }, PROGRESS_TIMEOUT)
+        .await
+    {
         Ok((response, _)) => Ok(Some(response.held)),
         Err(CallError::NotHeld) => Ok(None),
         Err(error) => Err(error),
@@ -79,7 +81,7 @@ pub async fn copy_fragment(
 ) -> Result<(), FetchError> {
     let blocks = Some(FragmentSelection { k: kind.k, seat: Some(kind.seat), stripes: 0..u64::MAX });
     let (response, chunks) =
-        request(client, source, FragmentRequest { group, id, footer: true, blocks }, PROGRESS_TIMEOUT).await?;
+        request(&remote(client, source), FragmentRequest { group, id, footer: true, blocks }, PROGRESS_TIMEOUT).await?;
     if response.held.form != BlobForm::Fragment(kind) {
         return Err(CallError::NotHeld.into());
     }
@@ -90,4 +92,8 @@ pub async fn copy_fragment(
         Ok::<_, CallError>(chunk.map(|chunk| (chunk, chunks)))
     });
     claim.write_fragment_file(footer, chunks.boxed()).await.map_err(FetchError::of_write)
+}
+
+fn remote(client: &Client, target: &PeerTarget) -> RemoteReplica {
+    RemoteReplica::new(client.clone(), target.clone())
 }

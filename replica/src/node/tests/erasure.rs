@@ -13,6 +13,7 @@ use crate::custody::fetch::BlobQuery;
 use crate::custody::share;
 
 mod decay;
+mod gathered;
 mod load;
 mod overwritten;
 mod scatter;

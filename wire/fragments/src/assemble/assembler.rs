@@ -19,8 +19,9 @@ use holdfast_wire::id::BlobId;
 use tokio::time::{Instant, sleep};
 
 use super::choice::choose;
-use super::holder::{BlobHolder, SILENT_TICKS};
-use super::stripe::{BlobOutline, StripeShares};
+use super::holder::{BlobHolder, LATE_TICKS};
+use super::outline::BlobOutline;
+use super::stripe::StripeShares;
 use crate::format::{self, BLOCK};
 use crate::peer::FetchError;
 
@@ -46,23 +47,32 @@ impl BlobAssembler {
     pub async fn open(mut holders: Vec<BlobHolder>, id: BlobId) -> Result<Self, FetchError> {
         let (mut unasked, mut asked, mut failure) = (0..holders.len(), FuturesUnordered::new(), CallError::NotHeld);
         loop {
-            if let Some(index) = unasked.next() {
+            let latest = unasked.next();
+            if let Some(index) = latest {
                 let source = holders[index].source.clone();
                 asked.push(async move { (index, source.describe(id).await) });
             }
             let response = tokio::select! {
                 biased;
                 response = asked.next() => response,
-                () = sleep(TICK * SILENT_TICKS) => continue,
+                () = sleep(TICK * LATE_TICKS) => {
+                    if let Some(index) = latest {
+                        holders[index].source.mark_late();
+                    }
+                    continue;
+                }
             };
             match response {
                 Some((index, Ok((form, outline)))) => {
-                    holders[..index].iter_mut().for_each(|holder| holder.doubtful = true);
                     holders[index].form = Some(form);
                     return Ok(Self::new(holders, outline));
                 }
-                Some((_, Err(CallError::NotHeld))) => {}
-                Some((_, Err(error))) => failure = error,
+                Some((index, Err(error))) => {
+                    holders[index].doubtful = true;
+                    if error != CallError::NotHeld {
+                        failure = error;
+                    }
+                }
                 None => return Err(failure.into()),
             }
         }
@@ -131,7 +141,7 @@ impl BlobAssembler {
                 biased;
                 () = progress => {}
                 () = &mut tick => {
-                    holders.iter_mut().for_each(BlobHolder::tick);
+                    BlobHolder::tick_all(holders);
                     tick.as_mut().reset(Instant::now() + self.tick);
                     continue;
                 }

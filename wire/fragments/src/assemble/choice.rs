@@ -30,20 +30,22 @@ pub(super) struct HolderCandidate {
     pub doubtful: bool,
     /// Whether a stream from it is open already.
     pub streaming: bool,
+    /// Whether it would need a new request, and has recently kept some read waiting.
+    pub late: bool,
 }
 
 /// The indexes of the candidates to read the stripe from.
 ///
 /// There are three ways: the holders of the missing blocks, a copy, or enough seats to rebuild the stripe. The best has
-/// the fewest doubtful holders, then the fewest new requests, and then comes first in that list. If there is no way, all
-/// candidates are asked, since they may have something other than expected.
+/// the fewest doubtful holders, then the fewest new requests, then the fewest late holders, and then comes first in
+/// that list. If there is no way, all candidates are asked, since they may have something other than expected.
 pub(super) fn choose(need: &StripeNeed, mut candidates: Vec<HolderCandidate>) -> Vec<usize> {
     candidates.sort_by_key(|candidate| {
         let work = match candidate.offer {
             HolderOffer::Seat(seat) => u8::from(seat.0 >= need.k.0),
             HolderOffer::Copy | HolderOffer::Unknown => 2,
         };
-        (candidate.doubtful, !candidate.local, !candidate.streaming, work, candidate.index)
+        (candidate.doubtful, !candidate.local, !candidate.streaming, candidate.late, work, candidate.index)
     });
     let best = |offer| candidates.iter().find(|candidate| candidate.offer == offer).copied();
     let direct: Option<Vec<_>> = need.missing.iter().map(|seat| best(HolderOffer::Seat(*seat))).collect();
@@ -73,16 +75,18 @@ fn rebuilders(need: &StripeNeed, candidates: &[HolderCandidate]) -> Option<Vec<H
     None
 }
 
-fn cost(way: &[HolderCandidate]) -> (usize, usize) {
+fn cost(way: &[HolderCandidate]) -> (usize, usize, usize) {
     let doubtful = way.iter().filter(|candidate| candidate.doubtful).count();
-    (doubtful, way.iter().filter(|candidate| !candidate.local && !candidate.streaming).count())
+    let requests = way.iter().filter(|candidate| !candidate.local && !candidate.streaming).count();
+    let late = way.iter().filter(|candidate| !candidate.local && candidate.late).count();
+    (doubtful, requests, late)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Each word is a seat, `c` for a copy or `?`, followed by flags: `l`ocal, `d`oubtful, `s`treaming.
+    /// Each word is a seat, `c` for a copy or `?`, followed by flags: `l`ocal, `d`oubtful, `s`treaming, `t`ardy.
     fn candidates(words: &str) -> Vec<HolderCandidate> {
         let candidate = |(index, word): (usize, &str)| HolderCandidate {
             index,
@@ -94,6 +98,7 @@ mod tests {
             local: word.contains('l'),
             doubtful: word.contains('d'),
             streaming: word.contains('s'),
+            late: word.contains('t'),
         };
         words.split(' ').enumerate().map(candidate).collect()
     }
@@ -111,6 +116,10 @@ mod tests {
             ("a local block needs nobody", 2, "0", "", "0l 1 2 c", "0l"),
             ("a dead holder is avoided", 2, "1", "", "0l 1d 2", "0l 2"),
             ("but is the last resort", 2, "1", "0", "1d", "1d"),
+            ("a late holder is avoided at no cost", 2, "01", "", "0 1t 2", "0 2"),
+            ("but not at that of a request", 2, "1", "", "0 1t 2", "1t"),
+            ("and not if all are late", 2, "01", "", "0t 1t 2t", "0t 1t"),
+            ("a late local holder is still used", 2, "01", "", "2lt 0 1", "2lt 0"),
             ("an open stream is kept", 2, "01", "", "0l 1 2s", "0l 2s"),
             ("and is read to its end", 2, "0", "1", "2ls 0s", "0s"),
             ("a seat counts once", 3, "012", "", "3l 3 0 0 4", "3l 0 4"),

@@ -8,17 +8,23 @@ use futures::StreamExt;
 use holdfast_wire::erasure::{CodeWidth, Seat};
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::GroupId;
-use holdfast_wire::transport::{Client, PeerTarget};
+use holdfast_wire::transport::{Client, PeerTarget, RemoteReplica};
 
 use super::choice::{HolderCandidate, HolderOffer};
+use super::link::HolderLink;
 use super::local::LocalFile;
+use super::outline::BlobOutline;
 use super::source::{HolderRequest, ShareEvent, ShareSource, ShareStream};
-use super::stripe::{BlobOutline, StripeShares};
+use super::stripe::StripeShares;
 use crate::form::BlobForm;
 
-/// After this many ticks without progress, another holder is asked in addition.
-pub(super) const SILENT_TICKS: u32 = 4;
-/// After this many ticks without progress, another node is given up for the stripe. A local file never is.
+/// After this many ticks without progress a holder is late, and a spare one is asked in addition.
+pub(super) const LATE_TICKS: u32 = 4;
+/// A local holder gets longer, because its substitute sends the rest of the blob over the network.
+const LOCAL_TICKS: u32 = 16;
+/// The wait if the spare holders are late too. All are busy then, and a further request would only add work.
+const BUSY_TICKS: u32 = 60;
+/// After this many ticks without progress, another node is given up for the stripe. A local holder never is.
 const TIMEOUT_TICKS: u32 = 200;
 
 /// A file or a node that may have a copy or a fragment of a blob.
@@ -31,7 +37,7 @@ pub struct BlobHolder {
     /// Whether it is believed to be down, or failed when it was last asked.
     pub(super) doubtful: bool,
     /// An open stream, and the stripe before which it ends.
-    pub(super) stream: Option<(ShareStream, u64)>,
+    stream: Option<(ShareStream, u64)>,
     attempt: StripeAttempt,
 }
 
@@ -40,6 +46,8 @@ pub struct BlobHolder {
 struct StripeAttempt {
     /// While it is being waited for: the ticks since its last progress.
     waited: Option<u32>,
+    /// Whether it has been waited for so long that the stripe no longer counts on it.
+    silent: bool,
     /// Whether a request has failed. A stream can break because of a later block, so the stripe is then requested alone.
     retrying: bool,
     delivered: bool,
@@ -52,9 +60,14 @@ impl BlobHolder {
         Self { form, ..Self::new(ShareSource::File(Arc::new(file)), None) }
     }
 
-    /// Another node. `seat` is only a hint for whom to ask.
+    /// A node. `seat` is only a hint for whom to ask.
+    pub fn node(link: Arc<HolderLink>, group: GroupId, seat: Option<Seat>) -> Self {
+        Self::new(ShareSource::Node(link, group), seat)
+    }
+
+    /// As [`node`](Self::node), for another node of which nothing is known from earlier reads.
     pub fn peer(client: &Client, target: PeerTarget, group: GroupId, seat: Option<Seat>) -> Self {
-        Self::new(ShareSource::Peer(client.clone(), target, group), seat)
+        Self::node(HolderLink::new(Arc::new(RemoteReplica::new(client.clone(), target)), false), group, seat)
     }
 
     fn new(source: ShareSource, seat: Option<Seat>) -> Self {
@@ -64,6 +77,11 @@ impl BlobHolder {
     /// Makes this holder a last resort, because it is believed to be down.
     pub fn presumed_down(self) -> Self {
         Self { doubtful: true, ..self }
+    }
+
+    /// Records what it has just reported to have, from which a read takes its code.
+    pub fn known_to_have(self, form: BlobForm) -> Self {
+        Self { form: Some(form), ..self }
     }
 
     /// The code of the fragment that it is known to have.
@@ -77,12 +95,13 @@ impl BlobHolder {
     /// `None` if it cannot be counted on for the current stripe.
     pub(super) fn candidate(&self, index: usize, k: CodeWidth) -> Option<HolderCandidate> {
         let other_code = self.code().is_some_and(|code| code != k);
-        (!self.attempt.finished && !self.is_silent()).then(|| HolderCandidate {
+        (!self.attempt.finished && !self.attempt.silent).then(|| HolderCandidate {
             index,
             offer: self.offer(k),
-            local: self.is_local(),
+            local: self.source.is_local(),
             doubtful: self.doubtful || other_code,
             streaming: self.stream.is_some(),
+            late: self.stream.is_none() && self.source.is_late(),
         })
     }
 
@@ -101,8 +120,11 @@ impl BlobHolder {
         let request = if self.attempt.retrying {
             HolderRequest { k, stripes: stripe..stripe + 1, blocks: stripe * width..(stripe + 1) * width, singly: true }
         } else {
+            // A stream that is not read to its end costs its connection. A partial last stripe may do without parity,
+            // so another node's stream of parity ends where that of the last data seat does.
             let column = match self.offer(k) {
                 HolderOffer::Seat(seat) if seat.0 < k.0 => u64::from(seat.0),
+                HolderOffer::Seat(_) if !self.source.is_local() => width - 1,
                 _ => 0,
             };
             let end = blocks.end.saturating_sub(column).div_ceil(width).max(stripe + 1);
@@ -117,6 +139,7 @@ impl BlobHolder {
         let (Some(_), Some((stream, end))) = (self.attempt.waited, &mut self.stream) else { return Poll::Pending };
         let event = std::task::ready!(stream.poll_next_unpin(cx));
         self.attempt.waited = Some(0);
+        self.attempt.silent = false;
         match event {
             Some(Ok(ShareEvent::Form(form))) => {
                 if form == BlobForm::Copy && !self.attempt.retrying {
@@ -126,12 +149,10 @@ impl BlobHolder {
             }
             // The rest of a stripe that was completed without it.
             Some(Ok(ShareEvent::Share { stripe, .. })) if stripe != shares.number => {}
-            Some(Ok(ShareEvent::Share { stripe, seat, block })) => {
-                match shares.add(seat, block, self.source.checks_original(stripe)) {
-                    true => self.delivered(),
-                    false => self.sent_a_bad_block(stripe),
-                }
-            }
+            Some(Ok(ShareEvent::Share { seat, block, .. })) => match shares.add(seat, block, self.source.is_local()) {
+                true => self.delivered(),
+                false => self.sent_a_bad_block(),
+            },
             Some(Err(error)) => {
                 tracing::debug!(%error, stripe = shares.number, "failed to read from a holder of a blob");
                 self.failed(matches!(error, CallError::Unreachable { .. }));
@@ -141,17 +162,39 @@ impl BlobHolder {
         Poll::Ready(())
     }
 
-    pub(super) fn tick(&mut self) {
-        let Some(waited) = &mut self.attempt.waited else { return };
-        *waited += 1;
-        if *waited >= TIMEOUT_TICKS && !self.is_local() {
+    /// Counts a tick for the holders that are being waited for.
+    pub(super) fn tick_all(holders: &mut [Self]) {
+        holders.iter_mut().filter_map(|holder| holder.attempt.waited.as_mut()).for_each(|waited| *waited += 1);
+
+        let late = holders.iter().filter(|holder| holder.attempt.waited >= Some(LATE_TICKS)).count();
+        let spare = holders.iter().filter(|holder| holder.is_prompt_spare()).count();
+        holders.iter_mut().for_each(|holder| holder.judge_wait(late <= spare));
+    }
+
+    /// Whether it could take the place of a late holder, and is not known to be late itself.
+    fn is_prompt_spare(&self) -> bool {
+        !self.is_awaited() && !self.attempt.finished && !self.doubtful && !self.source.is_late()
+    }
+
+    fn judge_wait(&mut self, has_substitute: bool) {
+        let Some(waited) = self.attempt.waited.filter(|waited| *waited >= LATE_TICKS) else { return };
+        self.source.mark_late();
+
+        let usual_patience = if self.source.is_local() { LOCAL_TICKS } else { LATE_TICKS };
+        self.attempt.silent |= waited >= if has_substitute { usual_patience } else { BUSY_TICKS };
+        if waited >= TIMEOUT_TICKS && !self.source.is_local() {
             self.failed(true);
         }
     }
 
     /// Prepares for stripe `next`. The stream stays open only if it has kept pace and has more to send.
     pub(super) fn advance(&mut self, next: u64) {
-        self.doubtful |= self.is_silent();
+        // This includes a substitute that was no faster than the holder for which it stood in.
+        if self.is_awaited() && !self.attempt.delivered {
+            self.source.mark_late();
+        }
+
+        self.doubtful |= self.attempt.silent;
         let attempt = std::mem::take(&mut self.attempt);
         self.stream.take_if(|(_, end)| !attempt.delivered || *end <= next);
     }
@@ -168,11 +211,7 @@ impl BlobHolder {
         }
     }
 
-    fn sent_a_bad_block(&mut self, stripe: u64) {
-        // The block has passed the fragment's own checksum, so the store has not noticed.
-        if let ShareSource::File(file) = &self.source {
-            file.report_bad_block(stripe);
-        }
+    fn sent_a_bad_block(&mut self) {
         // In a retry, the other blocks of a copy may still be of use.
         if !self.attempt.retrying {
             self.failed(false);
@@ -196,13 +235,5 @@ impl BlobHolder {
             (None, Some(seat)) if k.is_coded() => HolderOffer::Seat(seat),
             _ => HolderOffer::Unknown,
         }
-    }
-
-    fn is_silent(&self) -> bool {
-        self.attempt.waited.is_some_and(|waited| waited >= SILENT_TICKS)
-    }
-
-    fn is_local(&self) -> bool {
-        matches!(self.source, ShareSource::File(_))
     }
 }

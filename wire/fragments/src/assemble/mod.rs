@@ -4,15 +4,18 @@
 //! chosen for each stripe, so bad blocks in different stripes lose nothing. No block is returned before it matches the
 //! checksum that it got at the upload.
 //!
-//! From the bottom up: [`rpc`] (the request), [`source`] (a file or a node), [`stripe`] (checking and rebuilding),
-//! [`choice`] (whom to ask), [`holder`] (one source during a read), [`assembler`] (the read).
+//! From the bottom up: [`rpc`] (the request), [`link`] (a node), [`local`] (a file), [`source`] (either of them),
+//! [`outline`] (the checksums), [`stripe`] (checking and rebuilding), [`choice`] (whom to ask), [`holder`] (one source
+//! during a read), [`assembler`] (the read).
 //!
 //! A failure proves nothing about the blob, because a holder may only have been unreachable.
 
 mod assembler;
 mod choice;
 mod holder;
+mod link;
 mod local;
+mod outline;
 pub mod rpc;
 mod source;
 mod stripe;
@@ -30,8 +33,10 @@ use futures::{StreamExt, TryStreamExt};
 pub use holder::BlobHolder;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::BlobId;
+use holdfast_wire::request::FooterExcerpt;
+pub use link::HolderLink;
 pub use local::LocalFile;
-pub use stripe::{BlobOutline, table_sum};
+pub use outline::{BlobOutline, excerpt, table_sum};
 
 use crate::content::BlobContent;
 use crate::peer::FetchError;
@@ -44,6 +49,17 @@ use crate::{BlobForm, format, fragment};
 pub fn read(holders: Vec<BlobHolder>, id: BlobId, range: Range<u64>) -> BoxStream<'static, Result<Bytes, CallError>> {
     let opened = async move { BlobAssembler::open(holders, id).await.map(|assembler| assembler.read(range)) };
     stream::once(opened).try_flatten().map_err(move |error| not_held(id, &error)).boxed()
+}
+
+/// As [`read`], with the checksums from an [`excerpt`] for `range`, which saves a request.
+pub fn read_with_footer(
+    holders: Vec<BlobHolder>,
+    id: BlobId,
+    footer: FooterExcerpt,
+    range: Range<u64>,
+) -> BoxStream<'static, Result<Bytes, CallError>> {
+    let assembler = BlobAssembler::new(holders, BlobOutline::of_excerpt(id, footer));
+    assembler.read(range).map_err(move |error| not_held(id, &error)).boxed()
 }
 
 /// The whole blob from `holders`, as for [`read`]. Its first stripe has been assembled on return.
@@ -90,7 +106,7 @@ fn suffice(files: &[impl LocalFile], outline: &BlobOutline) -> bool {
 }
 
 fn content_of(outline: BlobOutline, chunks: BoxStream<'static, Result<Bytes, FetchError>>) -> BlobContent {
-    let BlobOutline { id, len, created_ms, table } = outline;
+    let BlobOutline { id, len, created_ms, table, .. } = outline;
     BlobContent { len, created_ms, table, bytes: chunks.map_err(move |error| not_held(id, &error)).boxed() }
 }
 

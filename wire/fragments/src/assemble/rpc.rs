@@ -8,11 +8,11 @@ use futures::stream::BoxStream;
 use holdfast_wire::erasure::{CodeWidth, Seat};
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId};
-use holdfast_wire::service::Body;
-use holdfast_wire::transport::{Client, PeerTarget, decode, encode};
+use holdfast_wire::service::{Body, Service};
+use holdfast_wire::transport::{decode, encode};
 use serde::{Deserialize, Serialize};
 
-use super::stripe::{BlobOutline, table_sum};
+use super::outline::{BlobOutline, table_sum};
 use crate::form::{BlobForm, HeldBlob};
 use crate::format::{self, SUM};
 use crate::fragment::FragmentFooter;
@@ -59,7 +59,7 @@ impl FragmentResponse {
         if table.len() as u64 != format::blocks(self.held.len) * SUM as u64 || table_sum(&table) != self.table_sum {
             return Err(invalid_footer());
         }
-        Ok(BlobOutline { id, len: self.held.len, created_ms: self.created_ms, table })
+        Ok(BlobOutline::new(id, self.held.len, self.created_ms, table))
     }
 
     pub fn fragment_footer(&self) -> Result<FragmentFooter, CallError> {
@@ -75,11 +75,10 @@ fn invalid_footer() -> CallError {
 
 /// Sends a request. `within` is the timeout for the response, not for the blocks that follow it.
 pub async fn request(
-    client: &Client,
-    target: &PeerTarget,
+    holder: &dyn Service,
     request: FragmentRequest,
     within: Duration,
 ) -> Result<(FragmentResponse, BoxStream<'static, Result<Bytes, CallError>>), CallError> {
-    let (response, payload) = client.exchange(target, FRAGMENT, encode(&request), Body::empty(), within).await?;
+    let (response, payload) = holder.exchange(FRAGMENT, encode(&request), Body::empty(), within).await?;
     Ok((decode(&response)?, payload.stream))
 }

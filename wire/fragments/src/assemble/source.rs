@@ -10,11 +10,11 @@ use futures::{StreamExt, TryStreamExt};
 use holdfast_wire::erasure::{CodeWidth, Seat};
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId};
-use holdfast_wire::transport::{Client, PeerTarget};
 
+use super::link::HolderLink;
 use super::local::LocalFile;
+use super::outline::BlobOutline;
 use super::rpc::{self, FragmentRequest, FragmentSelection};
-use super::stripe::{BlobOutline, table_sum};
 use crate::content::BlockCutter;
 use crate::format::{self, BLOCK};
 use crate::peer::{self, PROGRESS_TIMEOUT};
@@ -26,7 +26,7 @@ pub(super) type ShareStream = BoxStream<'static, Result<ShareEvent, CallError>>;
 #[derive(Clone)]
 pub(super) enum ShareSource {
     File(Arc<dyn LocalFile>),
-    Peer(Client, PeerTarget, GroupId),
+    Node(Arc<HolderLink>, GroupId),
 }
 
 /// What to read from a source whose form is not certain.
@@ -52,20 +52,29 @@ impl ShareSource {
     pub async fn describe(self, id: BlobId) -> Result<(BlobForm, BlobOutline), CallError> {
         match self {
             Self::File(file) => Ok((file.held().form, BlobOutline::of(id, &*file))),
-            Self::Peer(client, target, group) => {
+            Self::Node(link, group) => {
                 let request = FragmentRequest { group, id, footer: true, blocks: None };
-                let (response, _) = rpc::request(&client, &target, request, PROGRESS_TIMEOUT).await?;
+                let (response, _) = rpc::request(&*link.service, request, PROGRESS_TIMEOUT).await?;
                 Ok((response.held.form, response.into_outline(id)?))
             }
         }
     }
 
-    /// Whether the blocks that [`shares`](Self::shares) yields for a stripe are known to match the checksums of the
-    /// upload. The reader of a local file has checked them. Those of another node have crossed the network since.
-    pub fn checks_original(&self, stripe: u64) -> bool {
+    /// Whether its blocks cross no network. Their reader has then checked them against the checksums of the upload.
+    pub fn is_local(&self) -> bool {
         match self {
-            Self::File(file) => file.checks_original(stripe),
-            Self::Peer(..) => false,
+            Self::File(_) => true,
+            Self::Node(link, _) => link.is_local,
+        }
+    }
+
+    pub fn is_late(&self) -> bool {
+        matches!(self, Self::Node(link, _) if link.is_late())
+    }
+
+    pub fn mark_late(&self) {
+        if let Self::Node(link, _) = self {
+            link.mark_late();
         }
     }
 
@@ -96,13 +105,13 @@ impl ShareSource {
                 form @ BlobForm::Fragment(kind) if kind.k == k => Ok((form, file.fragment_blocks(stripes))),
                 form => Ok((form, stream::empty().boxed())),
             },
-            Self::Peer(client, target, group) => {
+            Self::Node(link, group) => {
                 let blocks = Some(FragmentSelection { k, seat: None, stripes: stripes.clone() });
                 let request = FragmentRequest { group: *group, id: outline.id, footer: false, blocks };
                 // The assembler gives up earlier, by a clock that stops while its own reader is not waiting.
-                let (response, chunks) = rpc::request(client, target, request, 2 * PROGRESS_TIMEOUT).await?;
+                let (response, chunks) = rpc::request(&*link.service, request, 2 * PROGRESS_TIMEOUT).await?;
                 let HeldBlob { len, form } = response.held;
-                if len != outline.len || response.table_sum != table_sum(&outline.table) {
+                if len != outline.len || response.table_sum != outline.table_sum {
                     return Err(differs());
                 }
                 match form {
@@ -138,9 +147,7 @@ impl ShareSource {
         let (first, end) = (blocks.start * BLOCK as u64, blocks.end * BLOCK as u64);
         match self {
             Self::File(file) => Ok(file.copy_bytes(first..end)),
-            Self::Peer(client, target, group) => {
-                Ok(peer::read(&client, &target, group, id, (first, end - first)).await?.1)
-            }
+            Self::Node(link, group) => Ok(peer::read_from(&*link.service, group, id, (first, end - first)).await?.1),
         }
     }
 }

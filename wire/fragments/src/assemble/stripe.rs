@@ -4,47 +4,10 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use holdfast_wire::erasure::{CodeWidth, FragmentKind, Seat};
-use holdfast_wire::id::BlobId;
-use holdfast_wire_sum::crc32c;
 
 use super::choice::StripeNeed;
-use super::local::LocalFile;
-use crate::format::{self, BLOCK};
+use super::outline::BlobOutline;
 use crate::fragment::{self, code};
-
-/// The footer values that all copies and fragments of a blob share.
-#[derive(Clone)]
-pub struct BlobOutline {
-    pub id: BlobId,
-    pub len: u64,
-    pub created_ms: u64,
-    /// The checksums that the blocks got at the upload.
-    pub table: Vec<u8>,
-}
-
-impl BlobOutline {
-    pub fn of(id: BlobId, file: &dyn LocalFile) -> Self {
-        Self { id, len: file.held().len, created_ms: file.created_ms(), table: file.original().to_vec() }
-    }
-
-    /// Whether `file` was made from the same bytes.
-    pub fn describes(&self, file: &dyn LocalFile) -> bool {
-        file.held().len == self.len && file.original() == self.table
-    }
-
-    pub fn block_len(&self, number: u64) -> usize {
-        self.len.saturating_sub(number * BLOCK as u64).min(BLOCK as u64) as usize
-    }
-
-    fn matches(&self, number: u64, block: &[u8]) -> bool {
-        format::sum_in(&self.table, number) == Some(format::block_sum(self.id, number, block))
-    }
-}
-
-/// Identifies a table of checksums.
-pub fn table_sum(table: &[u8]) -> u32 {
-    crc32c(table)
-}
 
 /// The blocks of a stripe that have arrived. Those of data seats have been checked, which parity cannot be.
 pub(super) struct StripeShares<'a> {
@@ -133,15 +96,18 @@ impl<'a> StripeShares<'a> {
 
 #[cfg(test)]
 mod tests {
+    use holdfast_wire::id::BlobId;
+
     use super::*;
     use crate::fixtures::bytes;
+    use crate::format::{self, BLOCK};
 
     const K: CodeWidth = CodeWidth(2);
 
     fn stripe() -> (BlobOutline, [Bytes; 2]) {
         let (id, blocks) = (BlobId(7), [bytes(BLOCK, 1), bytes(100, 2)]);
         let sums = (0..).zip(&blocks).flat_map(|(number, block)| format::block_sum(id, number, block).to_le_bytes());
-        (BlobOutline { id, len: BLOCK as u64 + 100, created_ms: 0, table: sums.collect() }, blocks)
+        (BlobOutline::new(id, BLOCK as u64 + 100, 0, sums.collect()), blocks)
     }
 
     #[test]

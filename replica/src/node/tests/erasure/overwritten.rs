@@ -10,7 +10,7 @@ use crate::index::apply::PART_MIN;
 
 impl CodedStand {
     /// Replaces the stand's object with one of two parts, and returns its bytes. The stand's blob is then the last part.
-    async fn put_parts(&mut self) -> Bytes {
+    pub(super) async fn put_parts(&mut self) -> Bytes {
         let bucket = self.stand.bucket.id;
         let key: ObjectKey = self.stand.key.parse().unwrap();
         let upload = UploadId(7);
@@ -51,7 +51,7 @@ impl CodedStand {
     }
 }
 
-fn whole_object(stand: &Stand) -> GetObject {
+pub(super) fn whole_object(stand: &Stand) -> GetObject {
     GetObject {
         bucket: stand.bucket.id,
         key: stand.key.parse().unwrap(),

@@ -1,0 +1,153 @@
+//! Gathers a coded body from the holders of its fragments, so that each byte crosses the network once. A replica has
+//! decided the read, and has sent a [`ReadPlan`] in place of the bytes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::StreamExt;
+use futures::future::ready;
+use futures::stream::{self, BoxStream};
+use holdfast_fragments::BlobForm;
+use holdfast_fragments::assemble::{self, BlobHolder};
+use holdfast_wire::erasure::Seat;
+use holdfast_wire::error::CallError;
+use holdfast_wire::format::GATHER_FORMAT;
+use holdfast_wire::id::{BlobId, GroupId, NodeId};
+use holdfast_wire::request::{GetObject, PlannedRun, Read, ReadPlan, Request, Response};
+use holdfast_wire::service::Body;
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::task::AbortOnDropHandle;
+
+use super::core::RouterCore;
+use super::query::ReplicaResponse;
+
+/// The age at which a download first has its blobs leased, so that a short one sends nothing. The replica needs up to
+/// three more seconds, and the shortest grace period of garbage collection is five.
+const FIRST_RENEWAL: Duration = Duration::from_secs(1);
+/// A lease outlives a few failed renewals.
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(5);
+const RENEWAL_TIMEOUT: Duration = Duration::from_millis(750);
+
+impl RouterCore {
+    /// The read for an object at a hash point. A gateway that does not reach enough voters leaves the assembly to one.
+    pub(super) fn object_read(&self, point: u64, get: GetObject) -> Read {
+        let view = self.view();
+        let now = Instant::now();
+        let reaches_majority = |group: GroupId| {
+            let voters = view.map().group(group).map_or(&[][..], |place| &place.voters);
+            let alive = voters.iter().filter(|voter| view.node(**voter).is_some_and(|node| node.alive(now)));
+            alive.count() > voters.len() / 2
+        };
+
+        if !get.head && view.has_format(GATHER_FORMAT) && view.shard_of(point).is_some_and(reaches_majority) {
+            Read::Gather(get)
+        } else {
+            Read::Get(get)
+        }
+    }
+
+    /// If a response has a plan, replaces its body with the gathered one and waits for the first bytes. If those do not
+    /// come, this returns `false`, and the caller has to ask a replica to assemble the body.
+    pub(super) async fn follow_plan(self: &Arc<Self>, point: u64, asked: &mut ReplicaResponse) -> bool {
+        let Response::Object { plan, .. } = &mut asked.response else { return true };
+        let Some(plan) = plan.0.take() else { return true };
+        let ReadPlan { runs, seats } = *plan;
+        let planner = asked.open.node();
+        let read = GatheredRead { core: self.clone(), point, group: asked.group, planner, seats };
+
+        match timeout(self.options.attempt, assemble::started(read.into_stream(runs))).await {
+            Ok(Ok(stream)) => {
+                asked.body = Body { len: None, stream };
+                true
+            }
+            Ok(Err(_)) | Err(_) => {
+                tracing::debug!(group = %asked.group, "failed to gather a body; asking a replica to assemble it");
+                false
+            }
+        }
+    }
+}
+
+struct GatheredRead {
+    core: Arc<RouterCore>,
+    /// The hash point of the key.
+    point: u64,
+    /// The shard that has decided the read, and its replica.
+    group: GroupId,
+    planner: NodeId,
+    seats: Vec<(NodeId, Seat)>,
+}
+
+impl GatheredRead {
+    /// A run is read when its turn comes, so the holders stream the fragments of only one part at a time.
+    fn into_stream(self, runs: Vec<PlannedRun>) -> BoxStream<'static, Result<Bytes, CallError>> {
+        let blob_of = |run: &PlannedRun| match run {
+            PlannedRun::Inline(_) => None,
+            PlannedRun::Blob { id, .. } => Some(*id),
+        };
+        let blobs = runs.iter().filter_map(blob_of).collect();
+        let read = Arc::new(self);
+        let renewals = AbortOnDropHandle::new(tokio::spawn(read.clone().renew_leases(blobs)));
+
+        let bytes_of = move |run: PlannedRun| {
+            // The stream owns the task.
+            let _renewals = &renewals;
+            read.bytes_of(run)
+        };
+        stream::iter(runs).flat_map(bytes_of).boxed()
+    }
+
+    fn bytes_of(&self, run: PlannedRun) -> BoxStream<'static, Result<Bytes, CallError>> {
+        match run {
+            PlannedRun::Inline(bytes) => stream::once(ready(Ok(bytes))).boxed(),
+            PlannedRun::Blob { id, range, footer: None } => assemble::read(self.holders(None), id, range),
+            PlannedRun::Blob { id, range, footer: Some(footer) } => {
+                let planner_form = footer.fragment.map_or(BlobForm::Copy, BlobForm::Fragment);
+                assemble::read_with_footer(self.holders(Some(planner_form)), id, footer, range)
+            }
+        }
+    }
+
+    /// The holders as of now, because the shard may have moved or split since the plan.
+    fn holders(&self, planner_form: Option<BlobForm>) -> Vec<BlobHolder> {
+        let holders = self.core.view().blob_holders(self.current_group(), &self.seats, Instant::now());
+        let with_form = |(node, holder): (NodeId, BlobHolder)| match planner_form {
+            Some(form) if node == self.planner => holder.known_to_have(form),
+            _ => holder,
+        };
+        holders.into_iter().map(with_form).collect()
+    }
+
+    fn current_group(&self) -> GroupId {
+        self.core.view().shard_of(self.point).unwrap_or(self.group)
+    }
+
+    /// Runs as a task, because a client that pauses does not poll the stream.
+    async fn renew_leases(self: Arc<Self>, blobs: Vec<BlobId>) {
+        sleep(FIRST_RENEWAL).await;
+        loop {
+            // The blobs of an object that was overwritten before a split stay with the parent.
+            self.renew_in(self.group, &blobs).await;
+            let current = self.current_group();
+            if current != self.group {
+                self.renew_in(current, &blobs).await;
+            }
+            sleep(RENEWAL_INTERVAL).await;
+        }
+    }
+
+    /// Asks the first live member of `group` that responds to keep the blobs.
+    async fn renew_in(&self, group: GroupId, blobs: &[BlobId]) {
+        let mut members: Vec<_> = self.core.view().members(group, Instant::now()).cloned().collect();
+        members.sort_by_key(|link| link.node != self.planner);
+
+        for link in members {
+            let request = Request::KeepBlobs { group, blobs: blobs.to_vec() };
+            match self.core.call(&link, request, Body::empty(), RENEWAL_TIMEOUT).await {
+                Ok(_) => return,
+                Err(error) => tracing::debug!(node = %link.node, %error, "failed to renew the leases of a download"),
+            }
+        }
+    }
+}
