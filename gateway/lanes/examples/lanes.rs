@@ -4,6 +4,8 @@
 
 use std::hint::black_box;
 
+// `ring` brings an older version, in which clippy does not find the function that `clippy.toml` forbids.
+use getrandom as _;
 use holdfast_gateway_lanes::{Hashes, Kernels};
 use sha2::Digest;
 
