@@ -77,6 +77,17 @@ async fn a_client_like_openssl_gets_the_cheapest_algorithms_in_one_round_trip_an
 }
 
 #[tokio::test]
+async fn our_own_client_offers_x25519_first_and_needs_one_round_trip() {
+    let server = Server::start().await;
+    let roots = authorities(&sources(), &server.ca.path("ca.crt")).unwrap();
+    let client = TlsConnector::from(Arc::new(crate::dial::client_config(&sources().clock, roots, None)));
+
+    let (_, group, kind) = server.negotiate(&client).await;
+    assert_eq!(group, NamedGroup::X25519);
+    assert_eq!(kind, HandshakeKind::Full);
+}
+
+#[tokio::test]
 async fn a_client_that_needs_p384_and_aes_256_gets_them() {
     let server = Server::start().await;
     let client = server.client(&[cipher_suite::TLS13_AES_256_GCM_SHA384], &[kx_group::SECP384R1]);

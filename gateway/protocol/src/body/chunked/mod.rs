@@ -153,6 +153,8 @@ impl AwsChunkedDecoder {
         match signature {
             None if is_excess || self.format.is_signed() => return Err(IntakeError::Incomplete),
             None => {}
+            // Otherwise an anonymous client could have a whole chunk withheld in memory.
+            Some(_) if self.chain.is_none() => return Err(IntakeError::Signature),
             Some(_) if size > MAX_SIGNED_CHUNK => return Err(IntakeError::TooLarge),
             Some(signature) => self.signed = Some(SignedChunk { signature, hash: Context::new(&SHA256), is_excess }),
         }

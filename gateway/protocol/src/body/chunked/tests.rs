@@ -116,6 +116,15 @@ fn every_signature_is_verified() {
 }
 
 #[test]
+fn without_a_key_a_signed_chunk_is_refused_before_its_data() {
+    let header = format!("{MAX_SIGNED_CHUNK:x};chunk-signature={}\r\n", SIGNED.seed);
+    for format in [ChunkFormat::Signed, ChunkFormat::SignedWithTrailers, ChunkFormat::UnsignedWithTrailers] {
+        let mut decoder = AwsChunkedDecoder::new(format, 1 << 30, None);
+        assert_eq!(decoder.step(&mut Bytes::from(header.clone())), Err(IntakeError::Signature));
+    }
+}
+
+#[test]
 fn a_body_ends_only_after_its_final_chunk() {
     let body = SIGNED.body();
     let end = body.len() - LINE_END.len();
