@@ -79,8 +79,8 @@ impl BlobStore {
 
     async fn delete_file(&self, group: GroupId, id: BlobId) -> Result<(), BlobError> {
         let shared = self.0.clone();
-        let removed =
-            self.0.writing.run(move || absent_is_fine(shared.files.remove_file(&shared.path(group, id)))).await;
+        let remove = move || absent_is_fine(shared.files.remove_file(&shared.path(group, id)));
+        let removed = self.0.writing.run_unmetered(remove).await;
         self.0.damaged.lock().remove(&(group, id));
         removed.map_err(|source| write_error("removing a blob", source))
     }
@@ -89,7 +89,7 @@ impl BlobStore {
         self.0.prepared.lock().remove(&group);
         loop {
             let shared = self.0.clone();
-            let more = self.0.writing.run(move || shared.delete_batch(group)).await;
+            let more = self.0.writing.run_unmetered(move || shared.delete_batch(group)).await;
             // A failing disk must not hold up its own drain. The next start finds the directory again.
             if more.as_ref().is_err_and(|error| error.kind() != io::ErrorKind::DirectoryNotEmpty) {
                 self.0.directories.lock().remove(&group);

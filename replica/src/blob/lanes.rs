@@ -34,14 +34,23 @@ impl Lanes {
     /// Runs `work` on the least busy lane. To order two jobs, submit the second only after the first has finished.
     /// Dropping the future does not stop the work.
     pub async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
+        let pending = self.meter.as_ref().map(BusyMeter::enter);
+        self.run_unmetered(move || {
+            let result = work();
+            drop(pending);
+            result
+        })
+        .await
+    }
+
+    /// As [`run`](Self::run), for deletions. They write no bytes, so counting their time would make the disk look slow.
+    pub async fn run_unmetered<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
         let (lane, busy) =
             self.lanes.iter().min_by_key(|(_, busy)| busy.load(Ordering::Relaxed)).expect("there is at least one lane");
         busy.fetch_add(1, Ordering::Relaxed);
         let busy = busy.clone();
-        let pending = self.meter.as_ref().map(BusyMeter::enter);
         lane.run(move || {
             let result = work();
-            drop(pending);
             busy.fetch_sub(1, Ordering::Relaxed);
             result
         })

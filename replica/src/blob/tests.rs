@@ -368,3 +368,18 @@ async fn an_open_reader_goes_on_after_removal() {
     reader.verify().await.unwrap();
     assert!(rig.store.open_blob(GROUP, A).await.unwrap().is_none());
 }
+
+#[tokio::test]
+async fn deletions_do_not_count_as_time_spent_writing() {
+    let rig = Rig::new().await;
+    let opened = rig.store.write_time();
+    for id in [A, B] {
+        rig.put(id, &bytes(BLOCK, 1)).await;
+    }
+    let written = rig.store.write_time();
+    assert!(written > opened);
+
+    rig.store.remove(GROUP, A).await.unwrap();
+    rig.store.delete(super::DeletionProof::directory(GROUP)).await.unwrap();
+    assert_eq!(rig.store.write_time(), written);
+}
