@@ -18,6 +18,9 @@ use crate::membership::{Leader, MembershipView, NodeLink};
 
 /// No further attempt is made with less time than this left.
 pub(super) const ATTEMPT_MIN: Duration = Duration::from_millis(20);
+/// For how long an attempt that may have been applied is repeated. A group remembers a request for at least a minute, and
+/// might apply it twice after that. The commit of a long upload has a later deadline.
+const REPEAT_PERIOD: Duration = Duration::from_secs(50);
 
 /// One logical request to a leader.
 pub(super) struct LeaderRequest<'a> {
@@ -90,6 +93,7 @@ impl RouterCore {
         let mut last: Option<CallError> = None;
         // The group in which an attempt may have been applied.
         let mut perhaps_in: Option<GroupId> = None;
+        let mut deadline = lead.deadline;
         loop {
             let view = self.view();
             // Only the group that may have applied the request knows its outcome, whatever the map says by now.
@@ -97,12 +101,13 @@ impl RouterCore {
             let known = group.and_then(|group| view.leader(group));
             let asked = hint.take().or(known.map(|leader| leader.node));
             let link = asked.and_then(|node| view.link(node));
-            let left = lead.deadline.saturating_duration_since(Instant::now());
+            let began = Instant::now();
+            let left = deadline.saturating_duration_since(began);
             if left < ATTEMPT_MIN {
                 return Err(LeaderCallError { perhaps: perhaps_in.is_some(), last });
             }
             let (Some(group), Some(link)) = (group, link) else {
-                self.leader_appears(lead.group, &mut backoff, lead.deadline).await;
+                self.leader_appears(lead.group, &mut backoff, deadline).await;
                 continue;
             };
             let within = lead.attempt.min(left);
@@ -124,7 +129,10 @@ impl RouterCore {
                 RetryAction::GiveUp => {
                     return Err(LeaderCallError { perhaps: perhaps_in.is_some(), last: Some(error) });
                 }
-                RetryAction::Perhaps => perhaps_in = Some(group),
+                RetryAction::Perhaps => {
+                    perhaps_in = Some(group);
+                    deadline = deadline.min(began + REPEAT_PERIOD);
+                }
                 RetryAction::Again(Some(node)) if node != asked.node => {
                     // Follow the first hint immediately, but back off when two nodes redirect to each other.
                     if !matches!(last, Some(CallError::NotLeader { .. })) {
@@ -137,7 +145,7 @@ impl RouterCore {
                 RetryAction::Again(_) => {}
             }
             last = Some(error);
-            let until = lead.deadline.min(Instant::now() + backoff.next_jittered(self.next_random()));
+            let until = deadline.min(Instant::now() + backoff.next_jittered(self.next_random()));
             self.pause(until, |view| {
                 view.leader(group).is_some_and(|leader| leader.term > asked.term && leader.node != asked.node)
             })

@@ -429,3 +429,20 @@ async fn keys_of_one_root_directory_share_a_shard() {
     assert!(same("d/a", "d/b"));
     assert!(!(0..20).all(|at| same("d/a", &format!("e{at}/a"))));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_late_deadline_does_not_repeat_a_write_that_its_shard_may_have_forgotten() {
+    for (is_answer_lost, seconds) in [(true, 49..51), (false, 599..601)] {
+        let bench = bench(1).await;
+        let mut loses_answer = is_answer_lost;
+        bench.fleet.node(1).script(move |_| if std::mem::take(&mut loses_answer) { unknown() } else { unavailable() });
+
+        let deadline = Instant::now() + Duration::from_secs(600);
+        let key = key("k");
+        let write = put(&bench.bucket, "k");
+        let writing = bench.router.write_by(deadline, &bench.bucket, &key, RequestModes::default(), write);
+        let (written, took) = timed(writing).await;
+        assert_eq!(matches!(written.unwrap_err(), RouteError::Unknown(_)), is_answer_lost);
+        assert!(seconds.contains(&took.as_secs()), "{took:?}");
+    }
+}
