@@ -166,9 +166,14 @@ impl BlobHolder {
     pub(super) fn tick_all(holders: &mut [Self]) {
         holders.iter_mut().filter_map(|holder| holder.attempt.waited.as_mut()).for_each(|waited| *waited += 1);
 
-        let late = holders.iter().filter(|holder| holder.attempt.waited >= Some(LATE_TICKS)).count();
+        let late = holders.iter().filter(|holder| holder.needs_substitute()).count();
         let spare = holders.iter().filter(|holder| holder.is_prompt_spare()).count();
         holders.iter_mut().for_each(|holder| holder.judge_wait(late <= spare));
+    }
+
+    /// Whether it is late. A silent holder does not count, because it has been replaced already.
+    fn needs_substitute(&self) -> bool {
+        self.attempt.waited >= Some(LATE_TICKS) && !self.attempt.silent
     }
 
     /// Whether it could take the place of a late holder, and is not known to be late itself.

@@ -92,6 +92,11 @@ async fn silence_is_100_ms_of_waiting_and_a_paused_client_does_not_add_to_it() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_hung_substitute_is_replaced_as_soon_as_the_first_holder() {
+    assert_wait(&[remote(HUNG_MS), remote(HUNG_MS), remote(1)], Duration::ZERO, 200).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_local_holder_is_waited_for_longer() {
     assert_wait(&[HolderLink::new(slow_node(HUNG_MS), true), remote(1)], Duration::ZERO, 400).await;
 }
