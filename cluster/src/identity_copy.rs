@@ -19,7 +19,7 @@ pub struct IdentityCopy {
 pub struct IdentityRead {
     /// `None` if a node of an older release has nothing newer than the version that the caller knows.
     pub identities: Option<Identities>,
-    /// The link to another site. The identities are not older than it.
+    /// The link to another site, [for access](SiteLink::for_access). The identities are not older than it.
     pub site: Option<SiteLink>,
 }
 

@@ -23,11 +23,15 @@ const TURN: Duration = Duration::from_millis(250);
 /// Responds to a read from an index that is fresh.
 pub fn read(index: &Index, known: u64, copy: Option<IdentityStamp>) -> Response {
     // The link is read first, so that the identities are at least those of its version.
-    let site = index.site().map(|link| Box::new((*link).clone()));
+    let link = index.site();
     let identities = index.identities();
     match copy {
-        Some(copy) => Response::IdentityUpdate(Box::new(index.identity_update(&identities, copy)), site),
+        Some(copy) => {
+            let site = link.map(|link| Box::new(link.for_access()));
+            Response::IdentityUpdate(Box::new(index.identity_update(&identities, copy)), site)
+        }
         None => {
+            let site = link.map(|link| Box::new((*link).clone()));
             let newer = (identities.version > known).then(|| Box::new((*identities).clone()));
             Response::Identities(newer, TrailingField(site))
         }

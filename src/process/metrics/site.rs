@@ -110,7 +110,7 @@ pub fn collect(page: &mut MetricsPage<'_>, sample: &SiteSample, now_ms: u64) -> 
         .filter_map(|site| Some((vec![partner(site)], site.last_check.as_ref()?.age_seconds + since)));
     page.gauge("holdfast_site_check_age_seconds", "Time since a primary last began to check a failover.", checked)?;
     let ready = |site: &SiteView| Some((vec![partner(site)], u64::from(site.failover_ready? && !sample.outdated)));
-    let help = "At a primary, 1 if a check of the last 30 minutes has found that a failover would work.";
+    let help = "At a primary, 1 if a check of the last 30 minutes, which samples buckets, has found no problem.";
     page.gauge("holdfast_site_failover_ready", help, sample.site.iter().filter_map(ready))?;
     let current = || sample.site.iter().filter(|_| !sample.outdated);
     for (name, help, read) in COUNTS {

@@ -61,7 +61,7 @@ pub fn text(site: &SiteView) -> String {
 fn check_text(check: &LastSiteCheck) -> String {
     let age = duration(check.age_seconds as u64 * 1000);
     match check.problems {
-        0 => format!("passed {age} ago"),
+        0 => format!("passed {age} ago, on a sample"),
         1 => format!("failed {age} ago: {}", check.first_problems.join("; ")),
         count => format!("failed {age} ago ({count} problems): {}", check.first_problems.join("; ")),
     }

@@ -27,7 +27,7 @@ pub struct SiteCheckRequest {
 /// Whether a failover would work, as `holdfast site check -o json` shows it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct SiteCheckView {
-    /// Whether there are no problems.
+    /// Whether no problem was found. Unless `all_keys_tried`, only a sample of the buckets or keys was checked.
     pub ready: bool,
     /// When the check began, in RFC 3339.
     pub checked_at: String,

@@ -172,6 +172,12 @@ impl SiteLink {
         }
     }
 
+    /// What a gateway needs to decide on access. The partner's report is left out, because it may name every bucket,
+    /// so the result does not tell the [lag](Self::lag_ms).
+    pub fn for_access(&self) -> Self {
+        Self { partner_report: None, ..self.clone() }
+    }
+
     pub fn report(&self, cluster: ClusterId) -> SitePeer {
         SitePeer {
             cluster,
@@ -204,5 +210,21 @@ impl SiteLink {
         let role = if self.is_waiting() { self.role } else { SiteRole::Fenced };
         let job = SiteJobLease { revision: self.job.revision, ..SiteJobLease::default() };
         Self { role, complete_ms: None, partner_report: None, job, check, ..self }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_gateway_gets_the_holds_of_its_own_site_but_not_those_of_the_other() {
+        let held = BTreeMap::from([("photos".parse().unwrap(), 7)]);
+        let standby = SiteLink { held, ..SiteLink::new("east".to_owned(), "KEY".to_owned(), 0) };
+        assert_eq!(standby.for_access(), standby);
+
+        let unreported = SiteLink { role: SiteRole::Primary, ..SiteLink::new("west".to_owned(), "KEY".to_owned(), 0) };
+        let primary = SiteLink { partner_report: Some(standby.report(ClusterId(2))), ..unreported.clone() };
+        assert_eq!(primary.for_access(), unreported);
     }
 }

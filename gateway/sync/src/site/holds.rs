@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::{StreamExt, stream};
 use holdfast_wire::bucket::{Bucket, BucketState};
-use holdfast_wire::bucket_query::{BucketFilter, NAMES_MAX};
+use holdfast_wire::bucket_query::BucketFilter;
 use holdfast_wire::feed::ShardFeeds;
 use holdfast_wire::id::{BucketId, BucketName, ClusterId};
 use holdfast_wire::replication::{
@@ -125,14 +125,13 @@ impl SiteReplicator {
                 ReplicationProgress::new(bucket, now_ms).complete_until(&own, backlog.as_ref(), now_ms)?;
             (complete_ms > held[&bucket.name]).then(|| (bucket.name.clone(), complete_ms))
         };
-        let released: Vec<_> = buckets.iter().zip(backlogs).filter_map(caught_up).collect();
-
-        let mut last_report = None;
-        for batch in released.chunks(NAMES_MAX) {
-            let complete_ms: BTreeMap<_, _> = batch.iter().cloned().collect();
-            last_report = Some(partner.call(SiteCall::Release(complete_ms)).await?.0);
+        let complete_ms: BTreeMap<_, _> = buckets.iter().zip(backlogs).filter_map(caught_up).collect();
+        if complete_ms.is_empty() {
+            return Ok(link);
         }
-        let Some(report) = last_report else { return Ok(link) };
+
+        // Every response names all remaining holds, so batches would cost more than one call.
+        let (report, _) = partner.call(SiteCall::Release(complete_ms)).await?;
         self.transition(SiteChange::Meet { report, offer: None }).await
     }
 }

@@ -19,7 +19,7 @@ pub struct CheckArgs {
     /// Number of objects to read at both sites, each for at most 1 MiB [default: 100]
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(..=i64::from(SAMPLE_MAX)))]
     sample: Option<u32>,
-    /// Try the master keys of all objects, which reads the standby's whole index
+    /// Check every bucket and try the master keys of all objects, which reads the standby's whole index
     #[arg(long)]
     all_keys: bool,
 }
@@ -59,11 +59,31 @@ fn text(view: &SiteCheckView) -> String {
         let more = all.len().saturating_sub(LISTED_MAX);
         lines.extend((more > 0).then(|| format!("… and {more} more, which --json lists.")));
     }
-    let verdict = if view.gateways_compared {
-        "A failover would work now."
-    } else {
-        "No problem was found, but it is unknown whether the gateways of both sites have the same settings."
-    };
-    lines.extend(view.ready.then(|| verdict.to_owned()));
+    if view.ready {
+        lines.push(verdict(view.gateways_compared, view.all_keys_tried).to_owned());
+    }
     lines.join("\n") + "\n"
+}
+
+/// The last line of a check that has found no problem. Master keys are tried only in the buckets that are checked.
+fn verdict(gateways_compared: bool, all_keys_tried: bool) -> &'static str {
+    if !gateways_compared {
+        "No problem was found, but it is unknown whether the gateways of both sites have the same settings."
+    } else if !all_keys_tried {
+        "No problem was found, but only a sample of the buckets or master keys was checked; --all-keys checks all."
+    } else {
+        "A failover would work now."
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_complete_check_says_that_a_failover_would_work() {
+        assert!(verdict(true, true).contains("would work"));
+        assert!(verdict(true, false).contains("only a sample"));
+        assert!(verdict(false, true).contains("unknown"));
+    }
 }

@@ -91,7 +91,7 @@ impl SiteReplicator {
         let problems_before = report.problems.len();
         let has_tried_all = self.try_master_keys(&filled, depth.key_pages, report).await;
         report.has_tried_all_keys = has_tried_all && left_out == 0 && unchosen == 0;
-        report.is_chance_find |= unchosen > 0 && report.problems.len() > problems_before;
+        report.is_chance_find |= report.problems.len() > problems_before && exceeds_routine(chosen.len() + unchosen);
         self.compare_samples(&filled, depth.objects, report).await
     }
 
@@ -224,14 +224,23 @@ impl SiteReplicator {
     }
 }
 
-/// A random choice of the buckets that have contents, and the number of the others. Each takes at least a page of keys or
-/// an object, so the depth could not reach more.
+/// Each bucket takes at least a page of keys or an object, so the depth could not reach more.
+fn bucket_limit(depth: SiteCheckDepth) -> usize {
+    usize::try_from(depth.key_pages.max(depth.objects.into())).unwrap_or(usize::MAX)
+}
+
+/// Whether the routine check only samples this many buckets, and may therefore miss what a deeper one has found.
+fn exceeds_routine(buckets: usize) -> bool {
+    buckets > bucket_limit(SiteCheckDepth::ROUTINE)
+}
+
+/// A random choice of the buckets that have contents, and the number of the others.
 fn choose_buckets(
     usages: &BTreeMap<BucketId, Usage>,
     depth: SiteCheckDepth,
     random: &dyn Random,
 ) -> (BTreeSet<BucketId>, usize) {
-    let limit = usize::try_from(depth.key_pages.max(depth.objects.into())).unwrap_or(usize::MAX);
+    let limit = bucket_limit(depth);
     let mut ids: Vec<BucketId> =
         usages.iter().filter(|(_, usage)| **usage != Usage::default()).map(|(id, _)| *id).collect();
     ids.sort_by_cached_key(|_| random.next_u64());
@@ -314,6 +323,8 @@ mod tests {
         assert!(chosen.iter().all(|id| usages[id].objects == 1));
         assert_ne!(choose_buckets(&usages, SiteCheckDepth::ROUTINE, &OsRandom).0, chosen);
         assert_eq!(choose_buckets(&usages, SiteCheckDepth::USUAL, &OsRandom).1, 0);
+        assert!(!exceeds_routine(chosen.len()));
+        assert!(exceeds_routine(chosen.len() + 1));
     }
 
     #[test]
