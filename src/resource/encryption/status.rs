@@ -6,6 +6,7 @@ use std::time::Duration;
 use holdfast_gateway_store::KmsKeyMap;
 use holdfast_gateway_store::encryption::rewrap::newest_key;
 use holdfast_gateway_store::encryption::{KeyProviderError, key_name};
+use holdfast_gateway_store::local::KMS_COMMIT_TIME;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::bucket_query::{BucketDetail, BucketFilter};
 use holdfast_wire::configuration::Document;
@@ -22,9 +23,6 @@ use super::trial::KeyTrial;
 use super::verdict::{KeyFacts, KeyVerdict};
 use super::{MasterKey, provider, writers};
 use crate::admin::{Admin, AdminError};
-
-/// How long a write that has its wrapped key and its data may take to commit.
-const COMMIT_TIME: Duration = Duration::from_secs(10);
 
 /// The master keys that stored objects need.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -105,7 +103,7 @@ impl StatusQuery {
                         _ => keys.known_for(name, *version),
                     };
                     let passed = newest.iter().map(known_for).min().unwrap_or_default();
-                    sleep(longest.saturating_sub(passed) + COMMIT_TIME).await;
+                    sleep(longest.saturating_sub(passed) + KMS_COMMIT_TIME).await;
                     census = count(admin, None, &mut unknown).await;
                 }
                 Err(reason) => {

@@ -16,6 +16,16 @@ use crate::encryption::{CustomerKey, DataKey, DecryptError, KeyAction, KeyProvid
 
 /// The age at which a wrapped data key is [renewed](LocalStore::renew) before it is committed.
 const RENEW_AFTER: Duration = Duration::from_secs(1);
+/// How long a write may take to commit after a key in the KMS has wrapped its data key. A version of that key is
+/// reported as no longer needed only after this wait.
+pub const KMS_COMMIT_TIME: Duration = Duration::from_secs(10);
+
+/// The deadline for a write with this seal, which has just been [renewed](LocalStore::renew). The blob's own deadline,
+/// `name_by`, grows with its length.
+pub fn commit_deadline(seal: Option<&Encryption>, name_by: Instant) -> Instant {
+    let is_wrapped_by_kms = seal.and_then(|seal| seal.by.master()).is_some_and(|master| master.version.is_some());
+    if is_wrapped_by_kms { name_by.min(Instant::now() + KMS_COMMIT_TIME - RENEW_AFTER) } else { name_by }
+}
 
 /// The key for the data of one write: a whole object or a part.
 pub struct NewObjectKey {
@@ -232,4 +242,26 @@ fn kms_unavailable(reason: &str) -> S3Error {
     let mut error = retry_later("The key management service (KMS) is unavailable. Please try again.");
     error.set_code(S3ErrorCode::ServiceUnavailable);
     error
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_wire::encryption::BucketKey;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_write_under_a_kms_key_ends_before_that_key_can_be_retired() {
+        let sealed_by = |by| Encryption { by, wrapped: Vec::new(), salt: Salt(0) };
+        let bucket_key = BucketKey { master: "first".to_owned(), version: 1, ciphertext: String::new() };
+        let by_kms = sealed_by(SealedBy::Transit(Box::new(bucket_key)));
+        let by_ring = sealed_by(SealedBy::Ring("first".to_owned()));
+        let now = Instant::now();
+        let late = now + Duration::from_secs(600);
+
+        assert_eq!(commit_deadline(Some(&by_kms), late) + RENEW_AFTER, now + KMS_COMMIT_TIME);
+        assert_eq!(commit_deadline(Some(&by_kms), now), now);
+        assert_eq!(commit_deadline(Some(&by_ring), late), late);
+        assert_eq!(commit_deadline(None, late), late);
+    }
 }

@@ -17,7 +17,7 @@ use tokio_util::task::TaskTracker;
 
 pub use self::bucket::LocalBucket;
 pub use self::key_user::{KeyCaller, KeyUser};
-pub use self::keys::{authorize_decrypt, open_with_customer_key};
+pub use self::keys::{KMS_COMMIT_TIME, authorize_decrypt, commit_deadline, open_with_customer_key};
 pub use self::sink::LocalSink;
 pub use self::wrapping::{RequestedEncryption, Wrapping, chosen_key};
 pub use self::write::{NewObject, unexpected};

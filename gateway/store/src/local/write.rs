@@ -13,7 +13,7 @@ use holdfast_wire::seam::scheduler;
 use holdfast_wire::service::Body;
 use tokio::time::Instant;
 
-use super::keys::NewObjectKey;
+use super::keys::{NewObjectKey, commit_deadline};
 use super::{KeyUser, LocalStore, RequestedEncryption};
 use crate::encryption;
 use crate::encryption::CustomerKey;
@@ -119,12 +119,15 @@ impl LocalStore {
     ) -> Result<IngestedBody, StoreError> {
         let began = Instant::now();
         let ingested = self.receive(bucket, key, intake, new.as_deref()).await?;
-        let renewed = self.renew(new.map(|new| &mut new.seal), began).await;
+        let mut seal = new.map(|new| &mut new.seal);
+        let renewed = self.renew(seal.as_deref_mut(), began).await;
         if let (Err(_), Some(blob)) = (&renewed, blob_of(&ingested.body)) {
             self.reclaim(bucket, key, blob);
         }
         renewed?;
-        Ok(ingested)
+
+        let name_by = ingested.name_by.map(|name_by| commit_deadline(seal.as_deref(), name_by));
+        Ok(IngestedBody { name_by, ..ingested })
     }
 
     /// Receives a body: a small one into memory, a large one onto the disks of a quorum. On success, its length and

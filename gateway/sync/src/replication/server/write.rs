@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use futures::{StreamExt, stream};
 use holdfast_cluster::router::{RequestModes, RouteError, UploadedBlob};
+use holdfast_gateway_store::local::commit_deadline;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::ObjectKey;
@@ -45,6 +46,9 @@ impl Replicator {
             }
             return Err(refusal.into());
         }
+        let seal = step.version_mut().and_then(|version| version.object.detail.seal.as_ref());
+        let name_by = blob.map(|blob| commit_deadline(seal, blob.name_by));
+
         let version = |SentVersion { object, content, damaged, .. }| {
             let content = match content {
                 SentContent::Known => ReplicaContent::Known,
@@ -59,7 +63,7 @@ impl Replicator {
             SentStep::Absent(id) => ReplicaStep::Absent(id),
         };
         let mut write = ReplicaWrite { bucket: bucket.id, key: key.clone(), from, as_of, read_ms, step };
-        let written = self.router().replicate(bucket, write.clone(), blob.map(|blob| blob.name_by)).await;
+        let written = self.router().replicate(bucket, write.clone(), name_by).await;
         // A node keeps the blob if an earlier write of this step has referenced it.
         if let Some(blob) =
             blob.filter(|_| written.as_ref().is_err_and(|error| !matches!(error, RouteError::Unknown(_))))

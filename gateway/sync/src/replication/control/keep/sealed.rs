@@ -5,7 +5,7 @@ use futures::{StreamExt, stream};
 use holdfast_cluster::router::WriteResult;
 use holdfast_gateway_protocol::body::Intake;
 use holdfast_gateway_protocol::checksum::claim::ChecksumClaim;
-use holdfast_gateway_store::local::LocalStore;
+use holdfast_gateway_store::local::{LocalStore, commit_deadline};
 use holdfast_gateway_store::{ObjectHead, StoreError};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::condition::WriteCondition;
@@ -92,7 +92,9 @@ impl SealedCopy<'_> {
         {
             tracing::warn!(key = self.head.key, %error, "failed to renew the data key of a copy; it keeps the old one");
         }
-        match received.name_by {
+
+        let seal = if let Write::Put(put) = &write { put.attributes.seal.as_ref() } else { None };
+        match received.name_by.map(|name_by| commit_deadline(seal, name_by)) {
             Some(by) => drop(self.store.router.write_by(by, self.target, self.key, STRONG, write).await?),
             None => drop(self.write(write).await?),
         }
