@@ -81,9 +81,8 @@ impl Acceptor {
 
         let started = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), socket).await?;
         let config = self.current.read().for_client(&started.client_hello());
-        let accepting = started.into_stream_with(config, |session| session.set_buffer_limit(Some(self.write_max)));
-        let stream = accepting.await?;
-        Ok(Box::new(BatchedTls(stream.into())))
+        let stream = started.into_stream(config).await?;
+        Ok(Box::new(BatchedTls::new(stream.into(), self.write_max)))
     }
 
     fn failed(&self, from: SocketAddr, error: &io::Error) {

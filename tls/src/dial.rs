@@ -75,8 +75,8 @@ impl Dialer {
         self.reload_bundles();
         let connector = TlsConnector::from(self.current.read().clone());
         let socket = ReadAhead::new(stream);
-        let stream = connector.connect_with(name, socket, |session| session.set_buffer_limit(Some(WRITE_MAX))).await?;
-        Ok(BatchedTls(stream.into()))
+        let stream = connector.connect(name, socket).await?;
+        Ok(BatchedTls::new(stream.into(), WRITE_MAX))
     }
 
     /// Uses `config` for new connections.

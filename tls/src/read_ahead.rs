@@ -17,8 +17,14 @@ use holdfast_wire::seam::Connection;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_rustls::TlsStream;
 
-/// The most bytes that one system call reads. They stay in the CPU's cache until they are decrypted.
-const READ_MAX: usize = 128 << 10;
+use super::WRITE_MAX;
+
+/// A write may exceed its limit by this many bytes if that completes it. Blocks come with a few bytes of framing, which
+/// would otherwise cost both sides another system call.
+const WRITE_SLACK: usize = 1 << 10;
+/// The most bytes that one system call reads: a peer's longest write, with the headers and tags of its records. They stay
+/// in the CPU's cache until they are decrypted.
+const READ_MAX: usize = WRITE_MAX + 2 * WRITE_SLACK;
 
 thread_local! {
     /// [`READ_MAX`] bytes, or none before the first use and while a connection has borrowed them.
@@ -122,31 +128,49 @@ impl AsyncWrite for ReadAhead {
     }
 }
 
-/// An open TLS connection, which tells its socket how far to read ahead.
-pub(super) struct BatchedTls(pub TlsStream<ReadAhead>);
+/// An open TLS connection, which tells its socket how far to read ahead, and rustls how much to encrypt at once.
+pub(super) struct BatchedTls {
+    stream: TlsStream<ReadAhead>,
+    /// The most bytes that are encrypted for one system call, apart from [`WRITE_SLACK`].
+    write_max: usize,
+}
 
 impl BatchedTls {
+    pub fn new(stream: TlsStream<ReadAhead>, write_max: usize) -> Self {
+        Self { stream, write_max }
+    }
+
+    /// Sets the limit for a write of `len` bytes. A longer write gets no slack, so that it is cut between blocks.
+    fn limit_write(&mut self, len: usize) {
+        let limit = if len <= self.write_max + WRITE_SLACK { self.write_max.max(len) } else { self.write_max };
+        match &mut self.stream {
+            TlsStream::Client(stream) => stream.get_mut().1.set_buffer_limit(Some(limit)),
+            TlsStream::Server(stream) => stream.get_mut().1.set_buffer_limit(Some(limit)),
+        }
+    }
+
     /// The bytes of memory that reading ahead holds at present.
     #[cfg(test)]
     pub fn held(&self) -> usize {
-        self.0.get_ref().0.buffer.capacity()
+        self.stream.get_ref().0.buffer.capacity()
     }
 }
 
 impl AsyncRead for BatchedTls {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let (socket, _) = self.0.get_mut();
+        let (socket, _) = self.stream.get_mut();
         socket.allowance = into.remaining().saturating_sub(socket.unread.len());
 
-        let read = Pin::new(&mut self.0).poll_read(cx, into);
-        self.0.get_mut().0.release();
+        let read = Pin::new(&mut self.stream).poll_read(cx, into);
+        self.stream.get_mut().0.release();
         read
     }
 }
 
 impl AsyncWrite for BatchedTls {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.0).poll_write(cx, bytes)
+        self.limit_write(bytes.len());
+        Pin::new(&mut self.stream).poll_write(cx, bytes)
     }
 
     fn poll_write_vectored(
@@ -154,7 +178,8 @@ impl AsyncWrite for BatchedTls {
         cx: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.0).poll_write_vectored(cx, slices)
+        self.limit_write(slices.iter().map(|slice| slice.len()).sum());
+        Pin::new(&mut self.stream).poll_write_vectored(cx, slices)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -162,10 +187,10 @@ impl AsyncWrite for BatchedTls {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_flush(cx)
+        Pin::new(&mut self.stream).poll_flush(cx)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_shutdown(cx)
+        Pin::new(&mut self.stream).poll_shutdown(cx)
     }
 }

@@ -13,6 +13,7 @@ use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf, duplex};
 
 use super::*;
 use crate::read_ahead::BatchedTls;
+use crate::{CLIENT_WRITE_MAX, WRITE_MAX};
 
 const MIB: usize = 1 << 20;
 /// The largest read buffer of hyper.
@@ -130,6 +131,32 @@ async fn a_mib_of_64_records_takes_few_system_calls() {
 
     let (writes, reads) = count_calls(&mut *server, &mut client, &calls).await;
     assert!(writes <= 17 && reads <= 16, "a download took {writes} writes and {reads} reads");
+}
+
+#[tokio::test]
+async fn blocks_and_their_framing_take_one_write_and_one_read() {
+    let (mut client, mut server, calls) = connect(MIB).await;
+    let sent = pattern(WRITE_MAX + 60);
+    let (framing, blocks) = sent.split_at(60);
+
+    let slices = [io::IoSlice::new(framing), io::IoSlice::new(blocks)];
+    assert_eq!(client.write_vectored(&slices).await.unwrap(), sent.len());
+    assert_eq!(calls.writes.load(Ordering::Relaxed), 1);
+
+    let mut received = vec![0; PIECE];
+    let count = server.read(&mut received).await.unwrap();
+    assert!(received[..count] == sent[..]);
+    assert_eq!(calls.reads.load(Ordering::Relaxed), 1);
+}
+
+#[tokio::test]
+async fn a_long_write_is_cut_between_blocks() {
+    let (mut client, mut server, _) = connect(MIB).await;
+    let sent = pattern(PIECE);
+    let slices = [io::IoSlice::new(&sent)];
+
+    assert_eq!(client.write_vectored(&slices).await.unwrap(), WRITE_MAX);
+    assert_eq!(server.write_vectored(&slices).await.unwrap(), CLIENT_WRITE_MAX);
 }
 
 #[tokio::test]
