@@ -37,7 +37,13 @@ async def read_response(reader: asyncio.StreamReader) -> int:
             await reader.readexactly(size + 2)
         await reader.readline()
     elif length := re.search(rb"content-length: (\d+)", head):
-        await reader.readexactly(int(length[1]))
+        # Collecting a large body in one buffer would take longer than the server needs to send it.
+        left = int(length[1])
+        while left:
+            piece = await reader.read(left)
+            if not piece:
+                raise asyncio.IncompleteReadError(b"", left)
+            left -= len(piece)
     return int(head[9:12])
 
 
