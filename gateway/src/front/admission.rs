@@ -16,7 +16,7 @@ use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use holdfast_wire::identity::ANONYMOUS_TENANT;
 use holdfast_wire::seam::scheduler;
 use holdfast_wire::traffic::RequestCounts;
-use http::StatusCode;
+use http::{Method, StatusCode};
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 
@@ -41,6 +41,7 @@ const COUNT_INTERVAL_BYTES: u64 = 256 << 10;
 pub struct RequestAdmission {
     client: Client,
     operation: Operation,
+    is_write: bool,
     /// The most that the body can have, in bytes.
     length: u64,
     /// The tenant, and the bucket that the request names.
@@ -67,10 +68,11 @@ struct Held {
 }
 
 impl RequestAdmission {
-    pub fn new(client: Client, operation: Operation, length: u64) -> Self {
+    pub fn new(client: Client, operation: Operation, method: &Method, length: u64) -> Self {
         Self {
             client,
             operation,
+            is_write: !method.is_safe(),
             length,
             subject: OnceLock::new(),
             bandwidth: OnceLock::new(),
@@ -190,7 +192,9 @@ impl RequestAdmission {
         if needs_turn && self.gate().limits_work() {
             let work = self.take_work(&tenant.name, units, WORK_TIMEOUT).await;
             let work = work.ok_or_else(|| shortage_refusal(Resource::Work))?;
-            self.state.lock().work = Some(WorkLease::new(work, units));
+            let is_contested_write = terms.has_rival && self.is_write && !is_long;
+            let lease = if is_contested_write { WorkLease::for_write(work) } else { WorkLease::new(work, units) };
+            self.state.lock().work = Some(lease);
 
             // A read from memory ends within one poll. Without this, a tenant would never hold more than one request's
             // work for each thread, and all its other requests would stand in the runtime's queue, ahead of its rivals.

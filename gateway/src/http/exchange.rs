@@ -94,7 +94,7 @@ pub async fn answer(
             Ok((InspectedRequest { operation, extension, .. }, lifted, claim)) => {
                 let max_bytes = (!operation.streams()).then(|| BodyLimit::of(operation).bytes);
                 let length = incoming.as_ref().map_or(0, |body| max_length(body, max_bytes));
-                let admission = Arc::new(RequestAdmission::new(client.clone(), operation, length));
+                let admission = Arc::new(RequestAdmission::new(client.clone(), operation, &parts.method, length));
                 completion.admission = Some(admission.clone());
 
                 let mut call = Call::new(completion.id, operation, completion.origin, SignedHead::of(&parts));
