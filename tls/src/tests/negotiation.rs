@@ -80,7 +80,7 @@ async fn a_client_like_openssl_gets_the_cheapest_algorithms_in_one_round_trip_an
 async fn our_own_client_offers_x25519_first_and_needs_one_round_trip() {
     let server = Server::start().await;
     let roots = authorities(&sources(), &server.ca.path("ca.crt")).unwrap();
-    let client = TlsConnector::from(Arc::new(crate::dial::client_config(&sources().clock, roots, None)));
+    let client = TlsConnector::from(Arc::new(dial::client_config(&sources().clock, roots, None)));
 
     let (_, group, kind) = server.negotiate(&client).await;
     assert_eq!(group, NamedGroup::X25519);
