@@ -48,6 +48,18 @@ impl CodedStand {
         sleep(Duration::from_secs(1)).await;
     }
 
+    /// Stores a second object in the shard, so that a split gives the stand's object to the new shard.
+    async fn put_lower_key(&self) {
+        let bucket = &self.stand.bucket;
+        let point_of = |key: &str| hash(bucket.id, bucket.placement, &key.parse().unwrap());
+        let is_lower = |key: &String| self.shard_of(key) == SHARD && point_of(key) < point_of(&self.stand.key);
+        let key = (0..).map(|number| format!("lower-{number}/k")).find(is_lower).unwrap();
+
+        let bytes = Bytes::from(vec![7; 100_000]);
+        let blob = self.stand.cluster.upload(bucket.id, &key, bytes.clone()).await;
+        self.stand.cluster.commit(bucket.id, &key, blob, bytes.len() as u64).await;
+    }
+
     /// A gateway in a process of its own, which has heard of all nodes.
     async fn gateway(&self) -> Router {
         let router = self.stand.cluster.router();
@@ -270,6 +282,7 @@ async fn a_download_outlasts_a_move_a_split_and_a_change_to_copies() {
     }
     download.finish().await;
 
+    coded.put_lower_key().await;
     let download = coded.begin(&gateway, whole_object(stand), &bytes).await;
     stand.cluster.order_split(SHARD).await.unwrap();
     stand.cluster.until("the map shows the new shard", || coded.shard_of(&stand.key) == CHILD).await;
