@@ -19,6 +19,8 @@ const BUCKETS: [usize; 2] = [10, 10_000];
 const IDLE: Duration = Duration::from_secs(60);
 /// How often the sites switch there and back. The kernel counts CPU time in steps of 10 ms, which is coarse for one.
 const ROUND_TRIPS: u32 = 10;
+/// The metrics learn of applied entries from heartbeats, which can be further apart than an operation takes.
+const METRICS_LAG: Duration = Duration::from_secs(1);
 /// The pause before each measurement, in which the background work of the previous step ends.
 const SETTLE: Duration = Duration::from_secs(10);
 /// The interval at which the chart's monitors read the metrics.
@@ -159,7 +161,7 @@ impl MeasuredPair {
     }
 
     async fn measure(&self, settle: Duration, work: impl Future<Output = Measured<()>>) -> Measured<PairCost> {
-        sleep(settle).await;
+        sleep(settle.max(METRICS_LAG)).await;
 
         // The CPU time of these two readings of the metrics is left out.
         let entries = self.entries().await?;
@@ -167,11 +169,10 @@ impl MeasuredPair {
         let bytes = self.bytes();
         work.await?;
 
-        Ok(PairCost {
-            cpu_ms: self.cpu_ms()?.saturating_sub(cpu_ms),
-            bytes: self.bytes() - bytes,
-            entries: self.entries().await? - entries,
-        })
+        let cpu_ms = self.cpu_ms()?.saturating_sub(cpu_ms);
+        let bytes = self.bytes() - bytes;
+        sleep(METRICS_LAG).await;
+        Ok(PairCost { cpu_ms, bytes, entries: self.entries().await? - entries })
     }
 
     fn both(&self) -> [&Site; 2] {
