@@ -142,7 +142,8 @@ impl<const AVX512: bool> Words<8> for Vector<AVX512> {
 
     #[inline(always)]
     fn rotate_left(self, bits: u32) -> Self {
-        let (left, right) = (Self::from_lanes([bits; 8]), Self::from_lanes([32 - bits; 8]));
+        let left = Self::from_lanes([bits; 8]);
+        let right = Self::from_lanes([32 - bits; 8]);
         // SAFETY: see `Vector`.
         Self(unsafe { _mm256_or_si256(_mm256_sllv_epi32(self.0, left.0), _mm256_srlv_epi32(self.0, right.0)) })
     }
