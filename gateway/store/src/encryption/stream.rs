@@ -14,6 +14,8 @@ const CHUNK_LEN: usize = CHUNK as usize;
 const TAG_LEN: usize = TAG as usize;
 /// The most plaintext bytes that are encrypted into one buffer.
 const PIECE_MAX: u64 = 4 * CHUNK;
+/// The length of the blocks into which a blob is cut for erasure coding. Only the speed depends on it.
+const BLOCK_LEN: usize = 64 << 10;
 
 /// Encrypts a segment that is entirely in memory.
 pub fn seal(key: &SegmentKey, plain: &[u8]) -> Bytes {
@@ -34,7 +36,7 @@ pub fn seal_stream(
     len: u64,
     plain: BoxStream<'static, Result<Bytes, CallError>>,
 ) -> BoxStream<'static, Result<Bytes, CallError>> {
-    let state = EncryptingStream { key, plain, waiting: Bytes::new(), number: 0, left: len };
+    let state = EncryptingStream { key, plain, waiting: Bytes::new(), overhang: Vec::new(), number: 0, left: len };
     stream::try_unfold(state, |mut state| async move { Ok(state.next().await?.map(|chunk| (chunk, state))) }).boxed()
 }
 
@@ -73,14 +75,16 @@ struct EncryptingStream {
     plain: BoxStream<'static, Result<Bytes, CallError>>,
     /// The bytes that have arrived but are not yet in a chunk.
     waiting: Bytes,
+    /// The encrypted bytes after the last whole block. They are copied, so that a slow client pins no further buffer.
+    overhang: Vec<u8>,
     number: u64,
     /// The number of plaintext bytes that are not yet in a finished chunk.
     left: u64,
 }
 
 impl EncryptingStream {
-    /// Encrypts the chunks that have begun to arrive into one buffer. Later steps copy a block that spans two buffers,
-    /// and pay for each buffer with a frame and a wakeup.
+    /// Encrypts the chunks that have begun to arrive into one buffer, because each buffer costs a frame and a wakeup.
+    /// All but the last consist of whole blocks, because later steps copy a block that spans two buffers.
     async fn next(&mut self) -> Result<Option<Bytes>, CallError> {
         let has_more = self.receive().await?;
         if has_more != (self.left > 0) {
@@ -91,12 +95,17 @@ impl EncryptingStream {
         }
 
         let len = (self.waiting.len() as u64).next_multiple_of(CHUNK).min(PIECE_MAX).min(self.left);
-        let mut piece = BytesMut::with_capacity(stored_len(len) as usize);
+        let mut piece = BytesMut::with_capacity(self.overhang.len() + stored_len(len) as usize);
+        piece.extend_from_slice(&self.overhang);
         for _ in 0..len.div_ceil(CHUNK) {
             let mut chunk = piece.split_off(piece.len());
             self.seal_chunk(&mut chunk).await?;
             piece.unsplit(chunk);
         }
+
+        let end = if self.left == 0 { piece.len() } else { piece.len() - piece.len() % BLOCK_LEN };
+        self.overhang = piece[end..].to_vec();
+        piece.truncate(end);
         Ok(Some(piece.freeze()))
     }
 
@@ -231,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn chunks_that_arrive_together_share_a_buffer() {
+    fn chunks_that_arrive_together_share_a_buffer_of_whole_blocks() {
         let bytes = plain(6 * CHUNK_LEN + 1);
         let lens = |arriving: usize| -> Vec<usize> {
             let key = DataKey::draw(&OsRandom).segment(Salt(1));
@@ -239,9 +248,9 @@ mod tests {
             futures::executor::block_on(pieces.map_ok(|piece| piece.len()).try_collect()).unwrap()
         };
 
-        let chunk = CHUNK_LEN + TAG_LEN;
-        assert_eq!(lens(bytes.len()), [4 * chunk, 2 * chunk + 1 + TAG_LEN]);
-        assert_eq!(lens(1000), [chunk, chunk, chunk, chunk, chunk, chunk, 1 + TAG_LEN]);
+        let rest = 1 + 7 * TAG_LEN;
+        assert_eq!(lens(bytes.len()), [4 * BLOCK_LEN, 2 * BLOCK_LEN + rest]);
+        assert_eq!(lens(1000), [BLOCK_LEN, BLOCK_LEN, BLOCK_LEN, BLOCK_LEN, BLOCK_LEN, BLOCK_LEN, rest]);
     }
 
     #[test]
