@@ -41,6 +41,9 @@ pub use view::{
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(500));
 /// The retry delay for an address that turned out to be this process.
 const OWN_ADDRESS: Duration = Duration::from_secs(30);
+/// [`Membership::until_down`] waits for this many checks in a row, so that a few late heartbeats do not end long work.
+const DOWN_CHECKS: u32 = 10;
+const DOWN_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Subscribes to the cluster's heartbeats until it is dropped.
 pub struct Membership {
@@ -127,6 +130,16 @@ impl Membership {
             if changes.changed().await.is_err() {
                 return std::future::pending().await;
             }
+        }
+    }
+
+    /// Resolves once `node` has been down for about ten seconds. It ends the wait for a request with a long timeout.
+    pub async fn until_down(&self, node: NodeId) {
+        let mut missed = 0;
+        while missed < DOWN_CHECKS {
+            tokio::time::sleep(DOWN_CHECK_INTERVAL).await;
+            let is_alive = self.view().alive(node, Instant::now()).is_some();
+            missed = if is_alive { 0 } else { missed + 1 };
         }
     }
 

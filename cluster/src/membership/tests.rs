@@ -356,3 +356,16 @@ async fn a_subscription_that_reaches_another_node_is_retried() {
     *dns.1.lock() = false;
     timeout(Duration::from_secs(1), membership.until(|view| heard(view, 2))).await.unwrap();
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_long_wait_ends_only_after_its_node_has_been_down_for_ten_seconds() {
+    let fleet = FakeCluster::new(3, 1);
+    let membership = start(&fleet, None, &["n1"]);
+    membership.until(|view| heard(view, 3)).await;
+    assert!(timeout(Duration::from_secs(30), membership.until_down(NodeId(2))).await.is_err());
+
+    fleet.node(2).stop_heartbeats();
+    let began = Instant::now();
+    timeout(Duration::from_secs(12), membership.until_down(NodeId(2))).await.unwrap();
+    assert!(began.elapsed() >= Duration::from_secs(10));
+}

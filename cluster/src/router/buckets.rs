@@ -97,7 +97,7 @@ impl RouterCore {
 
     fn to_root_leader(&self) -> LeaderRequest<'static> {
         let attempt = ALL_SHARDS_TIMEOUT.max(self.options.attempt);
-        LeaderRequest { group: &has_map, attempt, deadline: self.deadline() }
+        LeaderRequest { group: &has_map, attempt, deadline: self.deadline(), quorum_wait: None }
     }
 
     pub(super) async fn lead_root(&self, root: RootRequest) -> Result<Response, RouteError> {

@@ -62,7 +62,8 @@ impl Router {
                     answer => answer.map(Ok),
                 }
             };
-            match self.core.follow_leader(LeaderRequest { group: &group, attempt, deadline }, call).await?.response {
+            let lead = LeaderRequest { group: &group, attempt, deadline, quorum_wait: None };
+            match self.core.follow_leader(lead, call).await?.response {
                 Ok(response) => return Ok(response),
                 Err(split) => self.core.membership.learn(split),
             }

@@ -33,7 +33,7 @@ impl Router {
     where
         F: Future<Output = Result<T, CallError>>,
     {
-        let lead = LeaderRequest { group: &|_| Some(group), attempt, deadline };
+        let lead = LeaderRequest { group: &|_| Some(group), attempt, deadline, quorum_wait: None };
         Ok(self.core.follow_leader(lead, |link, _, within| call(link, within)).await?.response)
     }
 

@@ -29,6 +29,8 @@ pub(super) struct LeaderRequest<'a> {
     /// The timeout of one attempt. A dead leader that has not been replaced yet must not use up the whole deadline.
     pub attempt: Duration,
     pub deadline: Instant,
+    /// The request ends before its deadline once the group has had no live leader and majority for this long.
+    pub quorum_wait: Option<Duration>,
 }
 
 /// Why no attempt succeeded.
@@ -93,7 +95,8 @@ impl RouterCore {
         let mut last: Option<CallError> = None;
         // The group in which an attempt may have been applied.
         let mut perhaps_in: Option<GroupId> = None;
-        let mut deadline = lead.deadline;
+        let mut latest = lead.deadline;
+        let mut quorum_seen = Instant::now();
         loop {
             let view = self.view();
             // Only the group that may have applied the request knows its outcome, whatever the map says by now.
@@ -102,6 +105,12 @@ impl RouterCore {
             let asked = hint.take().or(known.map(|leader| leader.node));
             let link = asked.and_then(|node| view.link(node));
             let began = Instant::now();
+            let deadline = lead.quorum_wait.map_or(latest, |wait| {
+                if group.zip(known).is_some_and(|(group, leader)| view.can_keep(group, leader.node, began)) {
+                    quorum_seen = began;
+                }
+                latest.min(quorum_seen + wait)
+            });
             let left = deadline.saturating_duration_since(began);
             if left < ATTEMPT_MIN {
                 return Err(LeaderCallError { perhaps: perhaps_in.is_some(), last });
@@ -131,7 +140,7 @@ impl RouterCore {
                 }
                 RetryAction::Perhaps => {
                     perhaps_in = Some(group);
-                    deadline = deadline.min(began + REPEAT_PERIOD);
+                    latest = latest.min(began + REPEAT_PERIOD);
                 }
                 RetryAction::Again(Some(node)) if node != asked.node => {
                     // Follow the first hint immediately, but back off when two nodes redirect to each other.
@@ -145,7 +154,7 @@ impl RouterCore {
                 RetryAction::Again(_) => {}
             }
             last = Some(error);
-            let until = deadline.min(Instant::now() + backoff.next_jittered(self.next_random()));
+            let until = deadline.min(latest).min(Instant::now() + backoff.next_jittered(self.next_random()));
             self.pause(until, |view| {
                 view.leader(group).is_some_and(|leader| leader.term > asked.term && leader.node != asked.node)
             })

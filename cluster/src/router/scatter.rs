@@ -132,7 +132,13 @@ impl RouterCore {
         let holders = route.voters.iter().filter(|voter| fallback.holders.contains(&voter.node));
         let holder = holders.min_by_key(|voter| Some(voter.node) != leader).ok_or(CallError::NotHeld)?;
 
-        let (head, _) = holder.service.exchange(FALL_BACK, encode(fallback), Body::empty(), NO_LIMIT).await?;
+        let (head, _) = tokio::select! {
+            biased;
+            response = holder.service.exchange(FALL_BACK, encode(fallback), Body::empty(), NO_LIMIT) => response?,
+            () = self.membership.until_down(holder.node) => {
+                return Err(CallError::unavailable("the node that restores the copies is down"));
+            }
+        };
         decode(&head)
     }
 }

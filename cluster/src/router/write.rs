@@ -1,6 +1,7 @@
 //! Routes writes of one key to shard leaders.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use holdfast_wire::backoff::Backoff;
 use holdfast_wire::bucket::{AckMode, Bucket};
@@ -20,6 +21,8 @@ use crate::membership::MembershipView;
 
 /// How often one write resolves its bucket again after a shard has rejected the bucket id.
 pub(super) const RESOLVE_MAX: u32 = 3;
+/// How long a write with a late deadline, such as the commit of a long upload, waits for a shard that has lost its quorum.
+const QUORUM_WAIT: Duration = Duration::from_secs(30);
 
 /// The hash point that determines a key's shard.
 pub(super) fn point_of(bucket: &Bucket, key: &ObjectKey) -> u64 {
@@ -45,8 +48,9 @@ impl RouterCore {
         (mut request, write, pin): (RequestId, &Write, Option<&ObjectPin>),
         deadline: Instant,
     ) -> Result<RequestOutcome, RouteError> {
+        let quorum_wait = Some(QUORUM_WAIT.max(self.options.deadline));
         loop {
-            let lead = LeaderRequest { group: shard, attempt: self.options.attempt, deadline };
+            let lead = LeaderRequest { group: shard, attempt: self.options.attempt, deadline, quorum_wait };
             let build = move |group, deadline_ms| {
                 let (actor, pin) = (TrailingField(Actor::current()), TrailingField(pin.cloned().map(Box::new)));
                 Request::Write(WriteRequest { group, request, ack, deadline_ms, write: write.clone(), actor, pin })

@@ -80,7 +80,8 @@ struct RunningRestoration {
 }
 
 /// Makes `nodes` restore copies of a blob of `len` bytes, and returns those that have a synced and pinned one. It
-/// returns as soon as these are a majority of the voters. The others go on, also after `deadline`.
+/// returns as soon as these are a majority of the voters. The others go on, also after `deadline`. A node that stays
+/// down is not waited for.
 ///
 /// # Errors
 /// [`CallError::NoSpace`] if no majority has restored a copy and a disk is full, as in an upload of copies.
@@ -97,7 +98,11 @@ pub async fn copies(
     let ask = |node: NodeId| async move {
         let restored: Result<bool, CallError> = match node == custody.member.id() {
             true => timeout_at(deadline, respond(erasure, request)).await.unwrap_or(Ok(false)),
-            false => custody.member.ask_peer(node, RESTORE, &request, within).await,
+            false => tokio::select! {
+                biased;
+                response = custody.member.ask_peer(node, RESTORE, &request, within) => response,
+                () = custody.member.until_down(node) => Ok(false),
+            },
         };
         (node, restored)
     };

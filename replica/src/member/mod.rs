@@ -173,6 +173,11 @@ impl Member {
         self.view().alive(node, Instant::now()).filter(|_| node != self.id()).cloned()
     }
 
+    /// Resolves once another node has been down for about ten seconds.
+    pub async fn until_down(&self, node: NodeId) {
+        self.router.membership().until_down(node).await;
+    }
+
     /// The last heartbeat of a group's leader, if the leader is another node and alive.
     pub fn leading_peer(&self, group: GroupId) -> Option<Arc<Heartbeat>> {
         self.peer(self.view().leader(group)?.node)

@@ -195,3 +195,20 @@ async fn the_longest_put_is_planned_as_fragments_and_gets_time_to_fall_back() {
     assert_eq!(plan.map(|plan| plan.seats), Ok(coded.seats()));
     assert_eq!(holdfast_wire::erasure::restore_allowance(5 << 30), Duration::from_secs(640));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_fallback_does_not_wait_for_a_voter_whose_disk_hangs() {
+    let coded = CodedStand::coded(4).await;
+    let (_, blob, bytes) = &coded.objects[3];
+    let query = BlobQuery { group: SHARD, blob: *blob };
+    let host = coded.stand.cluster.host(1);
+    let nodes = [coded.stand.id(1), coded.stand.id(2)];
+
+    coded.stand.cluster.disks[2].hang(crate::file::DiskHang::Writes);
+    let began = Instant::now();
+    let deadline = began + Duration::from_secs(640);
+    let restoring = crate::erasure::restore::copies(&host.handler.erasure, query, bytes.len() as u64, &nodes, deadline);
+    assert!(!restoring.await.unwrap().contains(&nodes[1]));
+    assert!(began.elapsed() < Duration::from_secs(60), "{:?}", began.elapsed());
+    coded.stand.cluster.disks[2].thaw();
+}
