@@ -239,39 +239,54 @@ fn with_footer(
     })
 }
 
-/// Reads from the page cache as far as possible, and then prefetches one chunk ahead.
+/// Reads from the page cache as far as possible, and stays one chunk ahead while it has to wait for the device.
+///
+/// The cache is tried for every chunk, because a read on a lane makes the kernel read ahead.
 struct ReadAhead<F> {
     inner: Arc<BlockFile<F>>,
     /// The offset of the first byte not yet requested.
     next: u64,
     end: u64,
-    job: Option<BoxFuture<'static, Result<Bytes, BlobError>>>,
+    ahead: Option<StartedChunk>,
     /// The number of chunks that came from the page cache.
     cached: usize,
 }
 
+/// A chunk that has been read from the page cache, or is being read on a lane.
+enum StartedChunk {
+    Cached(Bytes),
+    OnLane(BoxFuture<'static, Result<Bytes, BlobError>>),
+}
+
 impl<F: BlockSums> ReadAhead<F> {
     async fn chunk(&mut self) -> Option<Result<Bytes, BlobError>> {
-        let job = match self.job.take() {
-            Some(job) => job,
-            None => {
-                let range = self.next_range()?;
-                if let Some(chunk) = self.inner.cached(range.clone()) {
-                    self.cached += 1;
-                    if self.cached.is_multiple_of(CHUNKS_PER_YIELD) {
-                        yield_now().await;
-                    }
-                    return Some(Ok(chunk));
+        let started = self.ahead.take().or_else(|| self.start())?;
+        match started {
+            StartedChunk::Cached(chunk) => {
+                self.cached += 1;
+                if self.cached.is_multiple_of(CHUNKS_PER_YIELD) {
+                    yield_now().await;
                 }
-                self.on_lane(range)
+                Some(Ok(chunk))
             }
-        };
-        let chunk = job.await;
-        if chunk.is_err() {
-            self.end = self.next;
+            StartedChunk::OnLane(job) => {
+                let chunk = job.await;
+                if chunk.is_err() {
+                    self.end = self.next;
+                }
+                self.ahead = self.start();
+                Some(chunk)
+            }
         }
-        self.job = self.next_range().map(|range| begun(self.on_lane(range)));
-        Some(chunk)
+    }
+
+    /// Starts to read the next chunk, if there is one.
+    fn start(&mut self) -> Option<StartedChunk> {
+        let range = self.next_range()?;
+        Some(match self.inner.cached(range.clone()) {
+            Some(chunk) => StartedChunk::Cached(chunk),
+            None => StartedChunk::OnLane(begun(self.on_lane(range))),
+        })
     }
 
     /// The next chunk: it ends within [`READ`] bytes of the start of its first block.
@@ -295,7 +310,7 @@ impl<F: BlockSums> BlockFile<F> {
     /// Streams a range of the blocks' bytes, as [`BlobReader::read`] describes.
     pub fn stream(self: &Arc<Self>, range: Range<u64>) -> BoxStream<'static, Result<Bytes, BlobError>> {
         let end = range.end.min(self.footer.blocks_len());
-        let ahead = ReadAhead { inner: self.clone(), next: range.start, end, job: None, cached: 0 };
+        let ahead = ReadAhead { inner: self.clone(), next: range.start, end, ahead: None, cached: 0 };
         futures::stream::unfold(ahead, |mut ahead| async move {
             let chunk = ahead.chunk().await?;
             Some((chunk, ahead))

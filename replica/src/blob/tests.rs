@@ -61,12 +61,12 @@ async fn any_range_and_any_chunking_gives_the_same_bytes() {
 }
 
 #[tokio::test]
-async fn only_what_is_not_in_memory_and_what_follows_it_is_waited_for() {
+async fn only_what_is_not_in_memory_is_waited_for() {
     let rig = Rig::new().await;
     let data = bytes(4 * READ, 1);
     rig.put(A, &data).await;
     let chunk = READ as u64;
-    for (evicted, waited) in [(0..0, 0), (2 * chunk..3 * chunk, 2), (4 * chunk..u64::MAX, 1), (0..u64::MAX, 5)] {
+    for (evicted, waited) in [(0..0, 0), (2 * chunk..3 * chunk, 1), (4 * chunk..u64::MAX, 1), (0..u64::MAX, 5)] {
         *rig.faults.evicted.lock() = evicted.clone();
         assert_eq!(read(&rig.store, A, 0..u64::MAX).await.unwrap(), data, "{evicted:?}");
         assert_eq!(rig.faults.waited.swap(0, Ordering::Relaxed), waited, "{evicted:?}");
