@@ -144,7 +144,7 @@ impl BatchedTls {
         Self { stream, large_writes, permit: None }
     }
 
-    /// The most bytes to encrypt for one system call, apart from [`WRITE_SLACK`]. Takes a permit if `len` bytes need one.
+    /// The most bytes to encrypt for one system call, apart from [`WRITE_SLACK`]. Takes a permit if `len` needs one.
     fn write_max(&mut self, len: usize) -> usize {
         let Some(permits) = &self.large_writes else { return WRITE_MAX };
         if self.permit.is_none() && len > CLIENT_WRITE_MAX + WRITE_SLACK {
