@@ -1,5 +1,6 @@
 //! Lanes: the executors for blocking file I/O.
 
+use std::cell::Cell;
 use std::sync::{Arc, mpsc};
 
 use holdfast_wire::seam::scheduler;
@@ -13,6 +14,24 @@ pub type LaneJob = Box<dyn FnOnce() + Send>;
 /// The work that a simulated disk holds back while it hangs. `None` while it responds.
 pub(super) type HeldJobs = Arc<Mutex<Option<Vec<LaneJob>>>>;
 
+thread_local! {
+    static HAS_HANDED_OVER: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Restores the previous value of [`HAS_HANDED_OVER`], even after a panic.
+struct Handover(bool);
+
+impl Drop for Handover {
+    fn drop(&mut self) {
+        HAS_HANDED_OVER.set(self.0);
+    }
+}
+
+/// Whether the caller is within [`blocking`], so that another thread runs the tasks of this one.
+pub fn has_handed_over() -> bool {
+    HAS_HANDED_OVER.get()
+}
+
 /// Whether the caller runs in a runtime with threads. Lanes and simulations do not.
 pub fn has_worker_threads() -> bool {
     Handle::try_current().is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread)
@@ -21,7 +40,12 @@ pub fn has_worker_threads() -> bool {
 /// Runs blocking work on the calling thread, without stalling the other tasks of that thread.
 pub fn blocking<T>(work: impl FnOnce() -> T) -> T {
     scheduler::end_light_turn();
-    if has_worker_threads() { tokio::task::block_in_place(work) } else { work() }
+    if !has_worker_threads() {
+        return work();
+    }
+
+    let _handover = Handover(HAS_HANDED_OVER.replace(true));
+    tokio::task::block_in_place(work)
 }
 
 /// Runs blocking work of one kind, in order: on a thread of its own, or inline. Cheap to clone; the thread ends when

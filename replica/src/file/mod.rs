@@ -15,7 +15,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-pub use lane::{Lane, LaneJob, blocking, has_worker_threads};
+pub use lane::{Lane, LaneJob, blocking, has_handed_over, has_worker_threads};
 pub use lock::FileLock;
 pub use real::RealFiles;
 pub use simulated::{DiskHang, IoFault, PowerCut, SECTOR, SimulatedFiles};

@@ -10,6 +10,7 @@ use holdfast_wire::bucket_query::PAGE_BUCKETS;
 use holdfast_wire::due::DuePage;
 use holdfast_wire::encryption;
 use holdfast_wire::error::CallError;
+use holdfast_wire::history::HistoryQuery;
 use holdfast_wire::id::{BucketId, GroupId, Seq};
 use holdfast_wire::migration::{KeySelection, MigrationStage, ShardBucketState};
 use holdfast_wire::placement::HashRange;
@@ -25,6 +26,7 @@ use tokio::time::Instant;
 
 use super::object_body::{Assembly, ObjectBody};
 use super::{Handler, census};
+use crate::file::blocking;
 use crate::group::RaftGroup;
 use crate::index::CensusScan;
 
@@ -212,7 +214,10 @@ async fn answer(handler: &Handler, group: &Arc<RaftGroup>, read: Read, asked: Op
             done(Response::Deleted(Box::new(page)))
         }
         Read::History(query) => {
-            done(Response::History(Box::new(reader.query_history(&query).map_err(CallError::unavailable)?)))
+            let answer = || reader.query_history(&query);
+            // A plan makes thousands of index calls, which would compete with those of the previous page's write.
+            let response = if matches!(query, HistoryQuery::Plan(_)) { blocking(answer) } else { answer() };
+            done(Response::History(Box::new(response.map_err(CallError::unavailable)?)))
         }
         Read::Seals { bucket, after } => {
             done(Response::Seals(reader.seals(bucket, &after).map_err(CallError::unavailable)?))

@@ -5,7 +5,7 @@ use parking_lot::RwLock;
 
 use super::space::SpaceMeter;
 use super::*;
-use crate::file::{DiskSpace, IoFault, Lane, SimulatedFiles, SlowFiles};
+use crate::file::{DiskSpace, IoFault, Lane, SimulatedFiles, SlowFiles, blocking, has_handed_over};
 use crate::index::engine::{EngineError, EngineRow, EngineView, KeySpace};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -102,6 +102,24 @@ fn tasks_still_run_while_more_index_reads_hang_than_there_are_workers() {
         reads.recv_timeout(TIMEOUT).expect("a worker is free");
     }
     assert_eq!(tick_until_hung(&watchdog), "hung disk: /ssd has not responded for 30 s");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_thread_that_has_handed_over_its_tasks_occupies_no_worker() {
+    let reserve = WorkerReserve::default();
+    assert!(!reserve.run(has_handed_over));
+    assert!(reserve.run(|| reserve.run(has_handed_over)));
+
+    let is_other_handed_over = || {
+        let runtime = tokio::runtime::Handle::current();
+        let other = || {
+            let _runtime = runtime.enter();
+            reserve.run(has_handed_over)
+        };
+        std::thread::scope(|scope| scope.spawn(other).join().unwrap())
+    };
+    assert!(!blocking(|| reserve.run(is_other_handed_over)));
+    assert!(!has_handed_over());
 }
 
 #[tokio::test(start_paused = true)]

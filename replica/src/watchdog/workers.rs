@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize};
 
 use tokio::runtime::Handle;
 
-use crate::file::blocking;
+use crate::file::{blocking, has_handed_over};
 
 /// How often the last free worker looks whether another has returned. That takes about as long as a handover.
 const SPINS: u32 = 500;
@@ -39,6 +39,9 @@ impl Drop for OccupiedWorker<'_> {
 impl WorkerReserve {
     /// Runs a call that rarely waits for the disk.
     pub fn run<T>(&self, call: impl FnOnce() -> T) -> T {
+        if has_handed_over() {
+            return call();
+        }
         // A single worker would have to hand over its tasks for every row.
         let workers @ 2.. = WORKERS.with(|workers| *workers) else { return call() };
         match self.occupy(workers - 1) {

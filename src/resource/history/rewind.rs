@@ -1,7 +1,9 @@
-//! Previews or applies a rewind, a few seconds at a time. Each page of a shard's plan becomes one write.
+//! Previews or applies a rewind, a few seconds at a time. Each page of a shard's plan becomes one write, during
+//! which the next page is read. No key is on two pages, so the write does not change that page.
 
 use std::time::Duration;
 
+use futures::future::join;
 use holdfast_cluster::router::RouteError;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::history::{HistoryResponse, PlannedStep, Rewind, RewindPlan, RewindQuery};
@@ -149,6 +151,7 @@ pub async fn rewind(
     };
 
     let began = Instant::now();
+    let mut unapplied = Vec::new();
     while let Some((point, after)) = cursor.position() {
         if began.elapsed() >= REQUEST_DURATION || report.keys.len() >= LISTED_KEYS {
             report.next = Some(cursor.encode());
@@ -157,9 +160,13 @@ pub async fn rewind(
 
         let prefix = request.prefix.clone();
         let query = RewindQuery { bucket: bucket.id, to_ms: cursor.to_ms, prefix, keep_new: request.keep_new, after };
-        let (plan, shard) = read_page(admin, &bucket, point, query).await?;
+        let applying = apply(admin, &bucket, cursor.undo_ms, std::mem::take(&mut unapplied), &mut report);
+        let (applied, page) = join(applying, read_page(admin, &bucket, point, query)).await;
+        applied?;
+
+        let (plan, shard) = page?;
         if mode == RewindMode::Apply {
-            apply(admin, &bucket, cursor.undo_ms, plan.steps, &mut report).await?;
+            unapplied = plan.steps;
         } else {
             for planned in plan.steps {
                 let refusal = planned.is_lost.then_some(Refusal::NotKept);
@@ -168,6 +175,9 @@ pub async fn rewind(
         }
         cursor.advance(shard, plan.next);
     }
+
+    // The cursor is already past this page.
+    apply(admin, &bucket, cursor.undo_ms, unapplied, &mut report).await?;
     report.progress = cursor.progress();
     Ok(report)
 }
