@@ -65,6 +65,11 @@ impl WorkerReserve {
         None
     }
 
+    /// Whether a call would now have to hand over its thread's tasks, because a slow one is still in progress.
+    pub fn is_crowded(&self) -> bool {
+        self.are_slow.load(Relaxed) && self.occupied.load(Relaxed) + 1 >= WORKERS.with(|workers| *workers).max(2)
+    }
+
     /// If a blocked worker was the one that polled sockets and timers, the others sleep until a task wakes one.
     pub fn wake_one(&self) {
         if let Some(runtime) = self.runtime.get().filter(|_| self.occupied.load(Relaxed) > 0) {
