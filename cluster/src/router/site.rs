@@ -11,7 +11,7 @@ use super::identities::unexpected_response;
 use super::{RouteError, Router};
 
 impl Router {
-    /// The link to the other site, if there is one.
+    /// The link to the other site, if there is one. It may be [abridged](SiteLink::abridged).
     pub async fn site(&self) -> Result<Option<SiteLink>, RouteError> {
         let request = RootRequest::Identities { known: u64::MAX, copy: TrailingField(None) };
         match self.core.ask_root(request, self.core.deadline()).await? {

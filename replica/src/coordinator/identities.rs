@@ -23,7 +23,7 @@ const TURN: Duration = Duration::from_millis(250);
 /// Responds to a read from an index that is fresh.
 pub fn read(index: &Index, known: u64, copy: Option<IdentityStamp>) -> Response {
     // The link is read first, so that the identities are at least those of its version.
-    let link = index.site();
+    let link = index.site_for_gateways();
     let identities = index.identities();
     match copy {
         Some(copy) => {
@@ -31,7 +31,7 @@ pub fn read(index: &Index, known: u64, copy: Option<IdentityStamp>) -> Response 
             Response::IdentityUpdate(Box::new(index.identity_update(&identities, copy)), site)
         }
         None => {
-            let site = link.map(|link| Box::new((*link).clone()));
+            let site = link.map(Box::new);
             let newer = (identities.version > known).then(|| Box::new((*identities).clone()));
             Response::Identities(newer, TrailingField(site))
         }

@@ -82,7 +82,7 @@ pub(super) async fn change(
     }
     // A later link may be that of a demotion which some shard lacks, and whose empty backlog proves nothing yet.
     let installed = if is_adoption { root.index().site() } else { after };
-    Ok(Response::Site(installed.map(|link| Box::new((*link).clone()))))
+    Ok(Response::Site(installed.map(|link| Box::new(link.abridged()))))
 }
 
 fn shared_quotas(coordinator: &Coordinator, buckets: &[Arc<Bucket>]) -> SharedQuotas {

@@ -1,5 +1,7 @@
 //! Decides which buckets a standby [holds](super::SiteLink::held). Settings never wait for objects, because they may be
 //! revocations, so the reads wait instead. Pure.
+//!
+//! The standby's root group stores every hold, but routine messages carry an [abridged](abridge) list.
 
 use std::collections::BTreeMap;
 
@@ -8,6 +10,19 @@ use crate::bucket::Bucket;
 use crate::id::BucketName;
 use crate::identity::{EntityKind, Identities, IdentityChange, RecordName};
 use crate::replication::SiteRole;
+
+/// A list of more buckets than this may be [abridged](abridge), and therefore stands for all members.
+pub const NAMED_HOLDS_MAX: usize = 1000;
+
+/// Bounds a list of buckets that are held or behind. It keeps one too many, by which the receiver sees the overflow.
+pub fn abridge(times: &BTreeMap<BucketName, u64>) -> BTreeMap<BucketName, u64> {
+    times.iter().take(NAMED_HOLDS_MAX + 1).map(|(name, time_ms)| (name.clone(), *time_ms)).collect()
+}
+
+/// Whether a list of buckets that are held or behind may lack some.
+pub fn may_be_abridged(times: &BTreeMap<BucketName, u64>) -> bool {
+    times.len() > NAMED_HOLDS_MAX
+}
 
 impl SiteSettings {
     /// The holds after the adoption of `snapshot`, which makes these changes to the identities.

@@ -5,7 +5,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::{SiteCheckState, SiteScope};
+use super::{SiteCheckState, SiteMember, SiteScope, abridge, may_be_abridged};
+use crate::bucket::Bucket;
 use crate::id::{BucketName, ClusterId};
 use crate::replication::{Era, SiteRole};
 
@@ -67,6 +68,7 @@ pub struct SiteLink {
     pub check: SiteCheckState,
     /// At a standby, the members that only root may read until they have every write up to this time. Their rules may
     /// grant more than before, and the delete of an object that those were never meant for may still be on its way.
+    /// Most reads [abridge](Self::abridged) the list, so only [`is_held`](Self::is_held) may decide on access.
     pub held: BTreeMap<BucketName, u64>,
 }
 
@@ -94,6 +96,7 @@ pub struct SitePeer {
     pub blocked: BTreeSet<BucketName>,
     pub skipped_keys: BTreeSet<String>,
     pub wants_snapshot: bool,
+    /// The list is [abridged](abridge). The primary learns of further holds once it has released some of these.
     pub held: BTreeMap<BucketName, u64>,
 }
 
@@ -172,8 +175,21 @@ impl SiteLink {
         }
     }
 
-    /// What a gateway needs to decide on access. The partner's report is left out, because it may name every bucket,
-    /// so the result does not tell the [lag](Self::lag_ms).
+    /// Whether the bucket may be [held](Self::held). A record that is not a member's may be older than the link.
+    pub fn is_held(&self, bucket: &Bucket) -> bool {
+        if may_be_abridged(&self.held) {
+            return SiteMember::of(bucket).is_some() || !self.scope.excludes(bucket.name.as_str());
+        }
+        self.held.contains_key(&bucket.name)
+    }
+
+    /// The link with a bounded list of holds. The holds after an adoption must not be derived from it.
+    pub fn abridged(&self) -> Self {
+        Self { held: abridge(&self.held), ..self.clone() }
+    }
+
+    /// What a gateway needs to decide on access. The partner's report is left out, so the result does not tell the
+    /// [lag](Self::lag_ms).
     pub fn for_access(&self) -> Self {
         Self { partner_report: None, ..self.clone() }
     }
@@ -188,7 +204,7 @@ impl SiteLink {
             blocked: self.blocked.clone(),
             skipped_keys: self.skipped_keys.clone(),
             wants_snapshot: self.wants_snapshot,
-            held: self.held.clone(),
+            held: abridge(&self.held),
         }
     }
 

@@ -61,7 +61,7 @@ impl SiteQuery {
 /// The response to a [`SiteQuery`], at one log index.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SiteReading {
-    /// It has the selected buckets.
+    /// It has the selected buckets, and the [abridged](super::SiteLink::abridged) link.
     pub settings: SiteSettings,
     pub progress: SiteProgress,
     /// The root log index.

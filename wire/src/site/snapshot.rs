@@ -37,7 +37,7 @@ pub struct SiteSnapshot {
     pub identities: Identities,
     pub buckets: Vec<SiteBucket>,
     /// The members whose copies may lack a write that preceded these settings, each with a time after the read. The
-    /// gateway adds them, because only the shards know.
+    /// gateway adds them, because only the shards know. Only a transfer in pages [abridges](super::abridge) the list.
     pub behind: BTreeMap<BucketName, u64>,
 }
 

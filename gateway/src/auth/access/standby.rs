@@ -64,7 +64,7 @@ impl AccessChecker {
     /// Delays an allowed action that shows objects or their names, while its bucket is
     /// [held](holdfast_wire::site::SiteLink::held).
     pub(super) fn check_not_held(&self, who: &CallerIdentity, action: &str, bucket: &Bucket) -> S3Result<()> {
-        let is_held = self.keyring.site().is_some_and(|site| site.held.contains_key(&bucket.name));
+        let is_held = self.keyring.site().is_some_and(|site| site.is_held(bucket));
         if is_held && !who.is_root() && ["s3:GetObject", "s3:List"].iter().any(|read| action.starts_with(read)) {
             return Err(retry_later(
                 "The access rules have changed, and this standby has not yet received all earlier writes to the bucket. \
@@ -106,7 +106,7 @@ pub(super) fn check_rules_are_current(call: &Call, bucket: &Bucket) -> S3Result<
 pub async fn withholds_names(keyring: &Keyring, bucket: &Bucket) -> bool {
     match site_role(bucket) {
         Some(SiteRole::Standby) => {
-            !keyring.confirm_now().await || keyring.site().is_some_and(|site| site.held.contains_key(&bucket.name))
+            !keyring.confirm_now().await || keyring.site().is_some_and(|site| site.is_held(bucket))
         }
         role => role == Some(SiteRole::Fenced),
     }

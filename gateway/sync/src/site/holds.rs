@@ -130,7 +130,7 @@ impl SiteReplicator {
             return Ok(link);
         }
 
-        // Every response names all remaining holds, so batches would cost more than one call.
+        // The response names the next holds. They wait for the next exchange, so that revocations come first.
         let (report, _) = partner.call(SiteCall::Release(complete_ms)).await?;
         self.transition(SiteChange::Meet { report, offer: None }).await
     }

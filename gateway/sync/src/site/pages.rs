@@ -14,7 +14,7 @@ use holdfast_wire::identity::Identities;
 use holdfast_wire::replication::SiteRole;
 use holdfast_wire::site::{
     BucketTransfer, ChangePage, PageBudget, PageCursor, PageStart, PartnerState, SiteChange, SiteLink, SitePeer,
-    SiteProgress, SiteQuery, SiteRefusal, SiteSettings, SiteSnapshot, StageMark, StagedPage,
+    SiteProgress, SiteQuery, SiteRefusal, SiteSettings, SiteSnapshot, StageMark, StagedPage, abridge,
 };
 use tokio::time::sleep;
 
@@ -120,7 +120,7 @@ impl SiteReplicator {
             return self.link().await.map(Some);
         };
         let StagedTransfer { last: ReadPage { settings, bare, digest, .. }, transfer, staged, is_awaited } = staged;
-        let bare = Box::pin(self.announce_offer(bare, probed.clone())).await?;
+        let bare = Box::pin(self.announce_last_page(bare, probed.clone())).await?;
 
         let is_demoting = settings.link.as_ref().is_some_and(|link| link.role == SiteRole::Demoting);
         // Both sites must have the same settings around a switch, whatever has happened to earlier changes.
@@ -229,6 +229,14 @@ impl SiteReplicator {
         Ok(ReadPage { settings, bare, page: reading.page.ok_or(SiteError::Interrupted)?, digest: reading.digest })
     }
 
+    /// Like [`announce_offer`](Self::announce_offer), with a bounded list of the buckets that are behind. They all have
+    /// the same time, so it also applies to those that are left out.
+    async fn announce_last_page(&self, bare: SiteSnapshot, report: SitePeer) -> Result<SiteSnapshot, SiteError> {
+        let mut bare = Box::pin(self.announce_offer(bare, report)).await?;
+        bare.behind = abridge(&bare.behind);
+        Ok(bare)
+    }
+
     /// Sends the last page with a short form of the identities if the standby takes that, or else with all of them.
     async fn send_last(
         &self,
@@ -285,7 +293,7 @@ impl SiteReplicator {
         let snapshot = if page.next.is_some() {
             self.whole_snapshot(&Identities::default(), bare, SITE_CHANGES_FORMAT)
         } else {
-            let bare = Box::pin(self.announce_offer(bare, report)).await?;
+            let bare = Box::pin(self.announce_last_page(bare, report)).await?;
             self.whole_snapshot(&settings.identities, bare, SITE_CHANGES_FORMAT)
         };
         Ok(SiteAnswer::Page(Box::new(snapshot), page))

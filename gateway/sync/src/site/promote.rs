@@ -1,8 +1,9 @@
 //! Makes a standby or a fenced site the primary.
 
+use holdfast_wire::bucket_query::BucketFilter;
 use holdfast_wire::id::BucketName;
 use holdfast_wire::replication::{Era, SiteRole};
-use holdfast_wire::site::{SiteChange, SiteLink, SitePeer, SiteRefusal};
+use holdfast_wire::site::{SiteChange, SiteLink, SitePeer, SiteRefusal, may_be_abridged};
 
 use super::protocol::SiteCall;
 use super::{SiteError, SiteReplicator, SiteStatus, status};
@@ -128,6 +129,12 @@ impl SiteReplicator {
         let (own, now_ms) = (self.cluster()?, self.now_ms());
         let SiteStatus { members, member_count, .. } =
             status(self.router(), now_ms).await?.ok_or(SiteError::NotPaired)?;
+        let held: Vec<BucketName> = if may_be_abridged(&link.held) {
+            self.members(BucketFilter::Related).await?.into_iter().map(|bucket| bucket.name).collect()
+        } else {
+            link.held.keys().cloned().collect()
+        };
+
         let oldest = members.iter().filter_map(|member| Some((member.complete_ms?, &member.name))).min();
         let incomplete = members.iter().filter(|member| member.complete_ms.is_none()).map(|member| &member.name);
         Ok(SitePromotionFacts {
@@ -138,7 +145,7 @@ impl SiteReplicator {
             objects_ms: oldest.map(|(time_ms, _)| link.complete_ms.map_or(time_ms, |it| it.min(time_ms))),
             oldest_bucket: oldest.map(|(_, name)| name.clone()),
             incomplete: incomplete.chain(&link.blocked).cloned().collect(),
-            held: link.held.keys().cloned().collect(),
+            held,
             buckets: member_count,
             contact_ms: link.contact_ms,
             partner: report.as_ref().map(|report| report.role).map_err(ToString::to_string),

@@ -12,8 +12,8 @@ use holdfast_wire::configuration::Document;
 use holdfast_wire::id::BucketName;
 use holdfast_wire::replication::SiteId;
 use holdfast_wire::site::{
-    AccessSettings, KEY_EXAMPLES, OVERVIEW_BUCKETS, SiteBucket, SiteMember, SiteQuery, SiteReading, SiteSettings,
-    StageMark,
+    AccessSettings, KEY_EXAMPLES, OVERVIEW_BUCKETS, SiteBucket, SiteLink, SiteMember, SiteQuery, SiteReading,
+    SiteSettings, StageMark,
 };
 use serde::{Deserialize, Serialize};
 
@@ -53,7 +53,7 @@ impl Index {
         let mut reading = SiteReading {
             settings: SiteSettings {
                 cluster,
-                link: resident.site.as_deref().cloned(),
+                link: resident.site.as_ref().map(|link| link.abridged()),
                 identities: (*resident.identities).clone(),
                 buckets: Vec::new(),
             },
@@ -97,6 +97,13 @@ impl Index {
             }
         }
         Ok(Some(reading))
+    }
+
+    /// Root: the link as gateways poll it. One of release 0.2.0 would take an [abridged](SiteLink::abridged) list of
+    /// holds for a complete one, but a site that is paged has been finalized and has no such gateway.
+    pub fn site_for_gateways(&self) -> Option<SiteLink> {
+        let link = self.site()?;
+        Some(if self.is_site_paged() { link.abridged() } else { (*link).clone() })
     }
 
     /// Root: a number that changes whenever the stored record of any bucket does.

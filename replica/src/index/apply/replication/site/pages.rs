@@ -1,13 +1,13 @@
 //! Both sides of a [transfer in pages](BucketTransfer): the standby stages and adopts it, and the primary records the
 //! copies that it has created.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_wire::id::{BucketId, BucketName, ClusterId};
 use holdfast_wire::replication::SiteRole;
 use holdfast_wire::site::{
     BucketTransfer, PagedAdoption, SiteAdoption, SiteConfirmation, SiteMember, SiteRefusal, StageMark, StagedPage,
-    may_open,
+    may_be_abridged, may_open,
 };
 
 use super::{Decision, LinkedSite};
@@ -82,6 +82,7 @@ impl LinkedSite<'_, '_> {
             self.clear_stage()?;
         }
 
+        let behind = self.expand_behind(behind, &buckets, &adoption.missing);
         adoption.held = self.holds(adoption.from, &buckets, behind, grants);
         self.link.blocked.retain(|name| transfer.base.is_some() && !buckets.contains_key(name));
         // One of the names that the transfer lacks may have become free since the primary asked.
@@ -104,6 +105,25 @@ impl LinkedSite<'_, '_> {
             None => false,
         };
         if is_known { Ok(()) } else { Err(SiteRefusal::UnknownBase.into()) }
+    }
+
+    /// Replaces a list that may be abridged by all of the primary's members. The standby's `missing` members are not
+    /// among them, so nothing would release those.
+    fn expand_behind(
+        &self,
+        behind: BTreeMap<BucketName, u64>,
+        buckets: &TransferredBuckets,
+        missing: &[BucketId],
+    ) -> BTreeMap<BucketName, u64> {
+        if !may_be_abridged(&behind) {
+            return behind;
+        }
+
+        let behind_ms = behind.into_values().fold(0, u64::max);
+        let missing: BTreeSet<BucketId> = missing.iter().copied().collect();
+        let staying = self.members().into_iter().filter(|(bucket, _)| !missing.contains(&bucket.id));
+        let names = staying.map(|(bucket, _)| bucket.name.clone()).chain(buckets.keys().cloned());
+        names.map(|name| (name, behind_ms)).collect()
     }
 
     /// See [`SiteLink::held`](holdfast_wire::site::SiteLink::held).

@@ -1,10 +1,12 @@
 //! Two sites with format 5 exchange only what has changed, report once, and switch without writing any bucket.
 
-use holdfast_wire::id::BucketId;
+use std::collections::BTreeMap;
+
+use holdfast_wire::id::{BucketId, BucketName};
 use holdfast_wire::replication::{Era, PassCause, SiteAnnouncement, SiteId};
 use holdfast_wire::site::{
-    BucketTransfer, MembersReport, OVERVIEW_BUCKETS, PAGE_BUCKETS, PageStart, PagedAdoption, RecoveryPoints, SiteQuery,
-    SiteReading, StageMark, StagedPage,
+    BucketTransfer, MembersReport, NAMED_HOLDS_MAX, OVERVIEW_BUCKETS, PAGE_BUCKETS, PageStart, PagedAdoption,
+    RecoveryPoints, SiteQuery, SiteReading, StageMark, StagedPage, abridge,
 };
 
 use super::*;
@@ -135,6 +137,50 @@ fn members_that_need_attention_are_read_in_pages_with_their_progress() {
 
     let among = ProgressSelection::Among(vec![east.bucket("bucket-1023").id]);
     assert_eq!(east.index.replications(among).unwrap(), last.replications);
+}
+
+#[test]
+fn an_abridged_list_holds_all_members_and_each_needs_its_own_release() {
+    let (mut east, mut west) = Site::paged_pair();
+    (0..NAMED_HOLDS_MAX + 5).for_each(|number| east.create(&format!("bucket-{number:04}")).unwrap());
+    east.send_changes(&mut west);
+    west.create("own-notes").unwrap();
+    let at = |names: Vec<BucketName>, time_ms: u64| BTreeMap::from_iter(names.into_iter().map(|name| (name, time_ms)));
+
+    let mut snapshot = east.snapshot();
+    let all = at(snapshot.buckets.drain(..).map(|bucket| bucket.name).collect(), 30);
+    let transfer = BucketTransfer { base: Some(snapshot.version), ..BucketTransfer::default() };
+    let adoption = west.read(SiteQuery::affected_by(&transfer, &[])).settings.plan(&snapshot).adoption;
+    let paged = PagedAdoption { adoption, transfer, behind: abridge(&all), grants: true };
+    west.change(SiteChange::AdoptPages(Box::new(paged))).unwrap();
+    assert_eq!(west.index.site().unwrap().held, all);
+
+    let read = west.read(SiteQuery::Link).settings.link.unwrap();
+    let polled = west.index.site_for_gateways().unwrap();
+    assert_eq!([read.held.len(), polled.held.len(), west.report().held.len()], [NAMED_HOLDS_MAX + 1; 3]);
+    assert!(!polled.held.contains_key(&west.bucket("photos").name));
+    assert!(polled.is_held(&west.bucket("photos")) && !polled.is_held(&west.bucket("own-notes")));
+
+    for is_photos_held in [true, false] {
+        let complete_ms = at(west.report().held.into_keys().collect(), 31);
+        west.change(SiteChange::Release { from: ClusterId(1), complete_ms }).unwrap();
+        let polled = west.index.site_for_gateways().unwrap();
+        assert_eq!(polled.is_held(&west.bucket("photos")), is_photos_held);
+        assert!(!polled.is_held(&west.bucket("bucket-0000")));
+    }
+}
+
+#[test]
+fn gateways_get_every_hold_until_the_site_is_paged() {
+    let (mut east, mut west) = Site::pair();
+    (0..NAMED_HOLDS_MAX + 5).for_each(|number| east.create(&format!("bucket-{number:04}")).unwrap());
+    east.send(&mut west).unwrap();
+    east.identities(vec![user("bob")]).unwrap();
+
+    let mut snapshot = east.snapshot();
+    snapshot.behind = snapshot.buckets.iter().map(|bucket| (bucket.name.clone(), 30)).collect();
+    west.adopt(&snapshot, false).unwrap();
+    assert_eq!(west.index.site_for_gateways().unwrap().held, snapshot.behind);
 }
 
 #[test]
