@@ -97,6 +97,11 @@ pub(super) mod tcp {
     /// connections makes every other client repeat its SYN a second later.
     const BACKLOG: u16 = 4096;
 
+    /// The most unsent bytes in an accepted socket. A paused download would otherwise keep 4 MiB, and a few hundred of
+    /// them would make the kernel shrink the buffers of all connections. Bytes in flight do not count.
+    #[cfg(target_os = "linux")]
+    const UNSENT_MAX: u32 = 1 << 20;
+
     fn everywhere(port: u16) -> io::Result<TcpListener> {
         let bind = |socket: io::Result<TcpSocket>, address: IpAddr| {
             let socket = socket?;
@@ -186,6 +191,9 @@ pub(super) mod tcp {
     pub fn taken(stream: TcpStream, from: SocketAddr) -> io::Result<Accepted> {
         stream.set_nodelay(true)?;
         SockRef::from(&stream).set_tcp_keepalive(&alive())?;
+        // Some sandboxes lack this option, and the connection works without it.
+        #[cfg(target_os = "linux")]
+        let _ = SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_MAX);
         Ok((Box::new(SlowReaderSocket::new(stream)), (from.ip().to_canonical(), from.port()).into()))
     }
 

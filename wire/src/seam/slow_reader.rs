@@ -95,6 +95,7 @@ mod tests {
         while let Ok(written) = timeout(3 * WRITE_WAIT_MAX, writer.write(&bytes)).await {
             full += written.unwrap();
         }
+        assert!(full < 3 << 20, "the kernel holds {full} bytes for a paused reader");
         bytes.resize(full / 8, 0);
         reader.read_exact(&mut bytes).await.unwrap();
         let written = timeout(10 * WRITE_WAIT_MAX, writer.write(&bytes)).await.expect("there is room");
