@@ -11,6 +11,9 @@ const COPY_UNITS: u64 = 4;
 /// DeleteObjects with 1,000 keys comes to about a thread's units, and so does a listing of as many.
 const DOCUMENT_BYTES_PER_UNIT: u64 = 1 << 10;
 const LISTING_BYTES_PER_UNIT: u64 = 4 << 10;
+const UPLOAD_BYTES_PER_UNIT: u64 = 512 << 10;
+/// A longer upload has no more data on its way to the disks at a time.
+const UPLOAD_UNITS_MAX: u64 = 8;
 
 pub fn is_listing(operation: Operation) -> bool {
     matches!(
@@ -29,10 +32,15 @@ pub fn work_units(operation: Operation, length: u64, listing_units: u64) -> u64 
     match operation {
         Operation::CopyObject | Operation::UploadPartCopy => COPY_UNITS,
         _ if is_listing(operation) => listing_units,
-        // The scheduler gives a large body its turns.
+        // A large body takes turns while it is transferred.
         _ if operation.streams() => u64::from(length <= SMALL_BODY),
         _ => (length / DOCUMENT_BYTES_PER_UNIT).clamp(1, UNITS_PER_THREAD),
     }
+}
+
+/// What each [turn](super::upload) of a large upload of `length` bytes takes.
+pub fn upload_units(length: u64) -> u64 {
+    (length / UPLOAD_BYTES_PER_UNIT).clamp(1, UPLOAD_UNITS_MAX)
 }
 
 /// The estimate after a listing of `bytes`. It rises at once and falls gradually.

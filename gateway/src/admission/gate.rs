@@ -125,8 +125,16 @@ impl Drop for Permit {
 mod tests {
     use super::*;
 
-    const GET: Amounts =
-        Amounts { requests: 1, bytes: 0, small_requests: 0, small_bytes: 0, work: 0, light_work: 0, waiting: 0 };
+    const GET: Amounts = Amounts {
+        requests: 1,
+        bytes: 0,
+        small_requests: 0,
+        small_bytes: 0,
+        work: 0,
+        light_work: 0,
+        uploads: 0,
+        waiting: 0,
+    };
 
     fn gate(requests: u64) -> Arc<FairGate> {
         FairGate::new(Capacity { requests, bytes: 1 << 20, threads: None, waiting: 8 }, Scheduler::default())

@@ -50,6 +50,7 @@ enum QueueKind {
     LargeBody,
     Work,
     LightWork,
+    Uploads,
 }
 
 impl QueueKind {
@@ -57,6 +58,7 @@ impl QueueKind {
         match wanted {
             Amounts { work: 1.., .. } => Self::Work,
             Amounts { light_work: 1.., .. } => Self::LightWork,
+            Amounts { uploads: 1.., .. } => Self::Uploads,
             Amounts { small_requests: 1.., .. } => Self::SmallBody,
             Amounts { bytes: 1.., .. } => Self::LargeBody,
             _ => Self::NoBody,
@@ -69,6 +71,7 @@ impl QueueKind {
             Self::SmallBody | Self::LargeBody => Resource::Memory,
             Self::Work => Resource::Work,
             Self::LightWork => Resource::LightWork,
+            Self::Uploads => Resource::Uploads,
         }
     }
 }

@@ -14,6 +14,7 @@ mod ledger;
 mod rate;
 mod share;
 mod stored;
+mod upload;
 pub mod usage;
 
 use std::sync::Arc;
@@ -27,6 +28,7 @@ pub use self::ledger::OverLimit;
 pub use self::rate::{Bandwidth, Pacer};
 pub use self::share::{Amounts, Capacity, LIGHT_UNITS_MAX, Resource, SMALL_BODY};
 pub use self::stored::StoredBytes;
+pub use self::upload::UploadTurns;
 
 /// The tenant of a caller, as of one version of the identities.
 #[derive(Debug)]

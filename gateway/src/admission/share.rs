@@ -16,6 +16,8 @@ pub const UNITS_PER_THREAD: u64 = 64;
 pub const LIGHT_UNITS_MAX: u64 = 4;
 /// A light request takes less time than a timer can measure, so fewer units keep a thread busy.
 const LIGHT_UNITS_PER_THREAD: u64 = 32;
+/// A tenant's share of these is about one long [upload](super::upload) for each thread.
+const UPLOAD_UNITS_PER_THREAD: u64 = 12;
 /// The network buffers of a waiting request fill with its body, so it takes a further place for this many bytes.
 const BYTES_PER_WAITING_PLACE: u64 = 64 << 10;
 /// A tenant without rivals may hold this many times the work, so that waiting for disks and peers idles no thread.
@@ -37,6 +39,8 @@ pub enum Resource {
     Memory,
     Work,
     LightWork,
+    /// The turns of large uploads.
+    Uploads,
     /// Places in the queue for requests and memory.
     Waiting,
 }
@@ -51,6 +55,7 @@ pub struct Amounts {
     pub small_bytes: u64,
     pub work: u64,
     pub light_work: u64,
+    pub uploads: u64,
     pub waiting: u64,
 }
 
@@ -96,6 +101,11 @@ impl Amounts {
         }
     }
 
+    /// A turn of a large upload that has been admitted.
+    pub fn upload(units: u64) -> Self {
+        Self { uploads: units, ..Self::default() }
+    }
+
     /// The places in the queue that a request for these amounts needs. One that wants work has been admitted already.
     pub fn queued(self) -> Self {
         Self { waiting: self.requests + self.bytes / BYTES_PER_WAITING_PLACE, ..Self::default() }
@@ -107,6 +117,7 @@ impl Amounts {
             Resource::Memory => self.bytes,
             Resource::Work => self.work,
             Resource::LightWork => self.light_work,
+            Resource::Uploads => self.uploads,
             Resource::Waiting => self.waiting,
         }
     }
@@ -118,6 +129,7 @@ impl Amounts {
         self.small_bytes = operation(self.small_bytes, other.small_bytes);
         self.work = operation(self.work, other.work);
         self.light_work = operation(self.light_work, other.light_work);
+        self.uploads = operation(self.uploads, other.uploads);
         self.waiting = operation(self.waiting, other.waiting);
     }
 }
@@ -170,6 +182,8 @@ impl Capacity {
             Some(Resource::Work)
         } else if !allows_work(Resource::LightWork, LIGHT_UNITS_PER_THREAD) {
             Some(Resource::LightWork)
+        } else if !allows_work(Resource::Uploads, UPLOAD_UNITS_PER_THREAD) {
+            Some(Resource::Uploads)
         } else if !fits(held.waiting, wanted.waiting, free_waiting, SHARE) {
             Some(Resource::Waiting)
         } else {

@@ -24,8 +24,8 @@ use super::Client;
 use super::place::{Place, shortage_refusal};
 use crate::admission::usage::NamedBucket;
 use crate::admission::{
-    Amounts, Bandwidth, FairGate, LIGHT_UNITS_MAX, OverLimit, Pacer, Permit, Resource, SMALL_BODY, Tenant, WorkLease,
-    is_listing, work_units,
+    Amounts, Bandwidth, FairGate, LIGHT_UNITS_MAX, OverLimit, Pacer, Permit, Resource, SMALL_BODY, Tenant, UploadTurns,
+    WorkLease, is_listing, work_units,
 };
 use crate::call::Entrance;
 
@@ -62,6 +62,8 @@ struct Held {
     /// The length of the body for which `place` was taken before the tenant was known.
     anonymous_length: Option<u64>,
     work: Option<WorkLease>,
+    /// Those of a large upload, from its admission until its handler ends.
+    upload_turns: Option<UploadTurns>,
     /// Replaces `place` in a request that waits for changes.
     _watching: Option<Permit>,
     uncounted: RequestCounts,
@@ -95,7 +97,9 @@ impl RequestAdmission {
         })
         .await;
 
-        self.state.lock().work = None;
+        let mut state = self.state.lock();
+        state.work = None;
+        state.upload_turns = None;
         result
     }
 
@@ -140,6 +144,11 @@ impl RequestAdmission {
     /// `None` unless the tenant is known and has a limit on its bandwidth.
     pub fn pacer(&self) -> Option<Pacer> {
         self.bandwidth.get().cloned().map(Pacer::new)
+    }
+
+    /// Resolves when a piece of the request's body may be passed on to the handler.
+    pub fn poll_pass(&self, cx: &mut Context<'_>, bytes: u64, is_last: bool) -> Poll<()> {
+        self.state.lock().upload_turns.as_mut().map_or(Poll::Ready(()), |turns| turns.poll_pass(cx, bytes, is_last))
     }
 
     pub fn received(&self, bytes: u64) {
@@ -187,6 +196,13 @@ impl RequestAdmission {
             scheduler::expect_long_polls();
         }
 
+        // Replication from another site must keep up with the uploads of all its tenants.
+        let is_large_upload = self.operation.streams() && !self.operation.is_of_partner() && self.length > SMALL_BODY;
+        if is_large_upload && self.gate().limits_work() {
+            let turns = UploadTurns::new(self.gate().clone(), tenant.name.clone(), self.length);
+            self.state.lock().upload_turns = Some(turns);
+        }
+
         // The small requests of a lone tenant need no turns.
         let needs_turn = units > 1 || (units == 1 && terms.has_rival);
         if needs_turn && self.gate().limits_work() {
@@ -217,12 +233,15 @@ impl RequestAdmission {
         Some(permit)
     }
 
-    /// Called whenever the handler waits. It ends the lease of work, and finds an unidentified request its place.
+    /// Called whenever the handler waits. It ends leases and turns, and finds an unidentified request its place.
     fn allow_waiting(&self, cx: &mut Context<'_>) -> Result<(), Resource> {
         let mut state = self.state.lock();
         if self.subject.get().is_some() {
             self.has_waited.store(true, Ordering::Relaxed);
             state.work.take_if(|lease| lease.has_ended(cx));
+            if let Some(turns) = &mut state.upload_turns {
+                turns.end_if_due(cx);
+            }
             return Ok(());
         }
 

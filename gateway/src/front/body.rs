@@ -1,5 +1,5 @@
 //! The body of a request, as every listener receives it: limited in size, at a minimum rate, and within the
-//! bandwidth of its tenant.
+//! bandwidth and the turns of its tenant.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -34,6 +34,8 @@ pub struct LimitedBody<B = Incoming> {
     client: Client,
     /// That of an S3 request.
     admission: Option<Arc<RequestAdmission>>,
+    /// A piece that waits for the upload's turn.
+    queued: Option<Bytes>,
     pacer: Option<Pacer>,
     pace: ThroughputMeter,
     max_bytes: usize,
@@ -44,16 +46,36 @@ impl<B> LimitedBody<B> {
     pub fn new(inner: B, client: Client, admission: Option<Arc<RequestAdmission>>, max_bytes: Option<usize>) -> Self {
         let limits = &client.shared.config.limits;
         let pace = ThroughputMeter::new(limits.upload_timeout, limits.min_body_rate);
-        Self { inner, client, admission, pacer: None, pace, max_bytes: max_bytes.unwrap_or(usize::MAX), received: 0 }
+        let max_bytes = max_bytes.unwrap_or(usize::MAX);
+        Self { inner, client, admission, queued: None, pacer: None, pace, max_bytes, received: 0 }
     }
 
-    /// The bytes that have been received, and wait for the tenant's bandwidth.
+    /// The bytes that have been received, and wait for a turn or for the tenant's bandwidth.
     fn held(&self) -> u64 {
-        self.pacer.as_ref().map_or(0, Pacer::held)
+        self.queued.as_ref().map_or(0, Bytes::len) as u64 + self.pacer.as_ref().map_or(0, Pacer::held)
     }
 }
 
 impl<B: Body<Data = Bytes, Error = hyper::Error> + Unpin> LimitedBody<B> {
+    fn poll_in_turn(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
+        let piece = match self.queued.take() {
+            Some(piece) => piece,
+            None => match ready!(self.poll_client(cx)) {
+                Some(Ok(frame)) if frame.is_data() => frame.into_data().unwrap_or_default(),
+                other => return Poll::Ready(other),
+            },
+        };
+
+        let is_last = self.inner.size_hint().exact() == Some(0);
+        if let Some(admission) = &self.admission
+            && admission.poll_pass(cx, piece.len() as u64, is_last).is_pending()
+        {
+            self.queued = Some(piece);
+            return Poll::Pending;
+        }
+        Poll::Ready(Some(Ok(Frame::data(piece))))
+    }
+
     fn poll_client(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
         let polled = Pin::new(&mut self.inner).poll_frame(cx);
         self.client.pulse.await_body(polled.is_pending());
@@ -95,7 +117,7 @@ impl<B: Body<Data = Bytes, Error = hyper::Error> + Unpin> Body for LimitedBody<B
                 return pacer.poll_piece(cx).map(|piece| Some(Ok(Frame::data(piece))));
             }
 
-            let polled = ready!(this.poll_client(cx));
+            let polled = ready!(this.poll_in_turn(cx));
             // The tenant of a form becomes known in the middle of its body.
             if this.pacer.is_none() {
                 this.pacer = this.admission.as_deref().and_then(RequestAdmission::pacer);

@@ -38,7 +38,7 @@ pub fn shortage_refusal(resource: Resource) -> GuardRefusal {
     GuardRefusal::slow_down(match resource {
         Resource::Requests | Resource::Waiting => RefusalCause::InFlight,
         Resource::Memory => RefusalCause::InFlightBytes,
-        Resource::Work | Resource::LightWork => RefusalCause::Work,
+        Resource::Work | Resource::LightWork | Resource::Uploads => RefusalCause::Work,
     })
 }
 

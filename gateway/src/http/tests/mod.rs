@@ -53,11 +53,15 @@ impl Harness {
     }
 
     async fn with(config: GatewayConfig) -> Self {
+        Self::with_seams(config, Seams::real()).await
+    }
+
+    async fn with_seams(config: GatewayConfig, seams: Seams) -> Self {
         let fake = Fake::default();
         let metrics = Arc::new(GatewayMetrics::default());
         let gateway = Gateway::start(
             config,
-            Seams::real(),
+            seams,
             fake.clone(),
             Some(Arc::new(fake.clone())),
             Arc::new(|| Ok(())),

@@ -5,11 +5,12 @@ use std::time::Duration;
 use holdfast_cluster::router::RouteError;
 use holdfast_wire::encryption::secrets::Seal;
 use holdfast_wire::identity::{ANONYMOUS_TENANT, AccessKey, Identities, IdentityChange, TenantLimits, User};
-use holdfast_wire::seam::OsRandom;
+use holdfast_wire::seam::{OsRandom, Scheduler};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::time::Instant;
 
 use super::*;
+use crate::admission::Amounts;
 use crate::auth::IdentitySource;
 use crate::auth::directory::KEYS;
 
@@ -24,7 +25,7 @@ impl IdentitySource for ReadOnce {
 }
 
 /// `ann` and `bob` are the tenant `shop`, and `eve` is her own. A user's name is also its access key.
-async fn start(limits: Limits, of_shop: TenantLimits) -> Harness {
+async fn config_with_tenants(limits: Limits, of_shop: TenantLimits) -> GatewayConfig {
     let secret = ClusterSecret::new("secret");
     let none = Identities::default();
     let all = r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"s3:*","Resource":"*"}}"#;
@@ -43,7 +44,11 @@ async fn start(limits: Limits, of_shop: TenantLimits) -> Harness {
     let source = Arc::new(ReadOnce(Identities { version: 1, ..none.change(changes).unwrap() }));
     let keyring = Arc::new(Keyring::new(config.root.clone(), &secret, Seams::real().clock, Some(source)));
     keyring.refresh().await;
-    Harness::with(GatewayConfig { keyring: Some(keyring), ..config }).await
+    GatewayConfig { keyring: Some(keyring), ..config }
+}
+
+async fn start(limits: Limits, of_shop: TenantLimits) -> Harness {
+    Harness::with(config_with_tenants(limits, of_shop).await).await
 }
 
 fn request(harness: &Harness, user: &str, method: &str, body: &str) -> Request {
@@ -73,6 +78,37 @@ async fn the_uploads_of_all_members_of_a_tenant_leave_room_for_another() {
     stalled.clear();
     waiting.write(body.as_bytes()).await;
     assert_eq!(waiting.response(false).await.unwrap().status, 200);
+}
+
+#[tokio::test]
+async fn a_large_upload_waits_for_a_turn_of_its_tenant_and_a_stalled_one_keeps_none() {
+    let config = config_with_tenants(Limits::default(), TenantLimits::default()).await;
+    let harness = Harness::with_seams(config, Seams { turns: Scheduler::of(2), ..Seams::real() }).await;
+    let gate = harness.gateway.gate();
+    let body = "x".repeat(100_000);
+    let of_eve = request(&harness, "eve", "PUT", &body).sign();
+    assert_eq!(harness.send(&of_eve).await.status, 200);
+
+    let all_turns = gate.try_take(&"shop".into(), Amounts::upload(24)).unwrap();
+    let mut waiting = harness.connect().await;
+    waiting.write(&request(&harness, "ann", "PUT", &body).sign().bytes()).await;
+    until("the upload has begun", || harness.fake.calls() == 2).await;
+    assert_eq!(harness.send(&of_eve).await.status, 200);
+    assert_eq!(gate.held("shop").requests, 1, "the upload is still in flight");
+
+    drop(all_turns);
+    assert_eq!(waiting.response(false).await.unwrap().status, 200);
+
+    let mut stalled = harness.connect().await;
+    let whole = request(&harness, "ann", "PUT", &body.repeat(4)).sign().bytes();
+    stalled.write(&whole[..whole.len() - 1]).await;
+    let has_arrived = || {
+        let text = crate::metrics::render(harness.metrics.clone());
+        let prefix = "holdfast_tenant_received_bytes_total{tenant=\"shop\"} ";
+        text.lines().filter_map(|line| line.strip_prefix(prefix)).any(|bytes| bytes != "100000")
+    };
+    until("the stalled upload has taken a turn", has_arrived).await;
+    until("its turn has ended", || gate.held("shop").uploads == 0).await;
 }
 
 #[tokio::test]
