@@ -19,7 +19,6 @@ use holdfast_wire::id::RequestId;
 use holdfast_wire::remote::{Remote, RemoteBucket, RemoteRefusal, RemoteSetting, Remotes};
 use holdfast_wire::replication::ReplicationLink;
 use holdfast_wire::request::{Response, RootRefusal, RootRequest};
-use holdfast_wire::site::SiteMember;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
@@ -29,9 +28,6 @@ use self::target::TargetView;
 use crate::admin::{Admin, AdminError, MAX_ATTEMPTS, RemoteAccess};
 use crate::cluster::OperationError;
 use crate::resource::identity;
-
-/// The number of a site's members that the view of their remote names.
-const LISTED_MEMBERS_MAX: usize = 1000;
 
 /// A reserved remote name, which selects the cluster with the most spare capacity.
 pub const LEAST_BUSY: &str = "least-busy";
@@ -86,12 +82,8 @@ pub struct RemoteView {
     pub region: String,
     /// The access key ID of a store. After a restore it is absent until the remote is added again.
     pub access_key: Option<String>,
-    /// The local names of the buckets that use this remote. Of those that are replicated with the whole site, it has
-    /// the first 1,000.
+    /// The local names of the buckets that use this remote.
     pub buckets: Vec<String>,
-    /// The number of buckets that `buckets` leaves out. It is absent if there are none.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub unlisted_buckets: Option<usize>,
     /// The buckets that may replicate to a store. It is absent if there are none.
     #[serde(rename = "for", skip_serializing_if = "Option::is_none")]
     pub sources: Option<String>,
@@ -131,35 +123,17 @@ pub async fn all(admin: &Admin) -> Result<Remotes, AdminError> {
 pub async fn list(admin: &Admin) -> Result<Vec<RemoteView>, AdminError> {
     let remotes = all(admin).await?;
     let buckets = admin.select_buckets(BucketFilter::Related, BucketDetail::BARE).await?;
-    let view = |(name, remote): (String, Remote)| {
-        let using = buckets.iter().filter(|bucket| uses(bucket, &name));
-        let (listed, unlisted) = listed_names(using.map(|it| (it.name.as_str(), SiteMember::of(it).is_some())));
-        RemoteView {
-            buckets: listed,
-            unlisted_buckets: (unlisted > 0).then_some(unlisted),
-            target: target::view(admin, &name, &remote),
-            sources: remote.settings.get(&RemoteSetting::Buckets).filter(|_| remote.is_store()).cloned(),
-            strict: remote.is_store() && remote.is_strict(),
-            name,
-            access_key: (remote.is_store() && !remote.sealed.is_empty()).then_some(remote.access_key),
-            endpoint: remote.endpoint,
-            region: remote.region,
-        }
+    let view = |(name, remote): (String, Remote)| RemoteView {
+        buckets: buckets.iter().filter(|bucket| uses(bucket, &name)).map(|bucket| bucket.name.to_string()).collect(),
+        target: target::view(admin, &name, &remote),
+        sources: remote.settings.get(&RemoteSetting::Buckets).filter(|_| remote.is_store()).cloned(),
+        strict: remote.is_store() && remote.is_strict(),
+        name,
+        access_key: (remote.is_store() && !remote.sealed.is_empty()).then_some(remote.access_key),
+        endpoint: remote.endpoint,
+        region: remote.region,
     };
     Ok(remotes.stores.into_iter().map(view).collect())
-}
-
-/// Takes names, each with whether its bucket is a member of the site. Returns those to list, and the number of the rest.
-fn listed_names<'a>(buckets: impl Iterator<Item = (&'a str, bool)>) -> (Vec<String>, usize) {
-    let mut names = Vec::new();
-    let mut members: usize = 0;
-    for (name, is_member) in buckets {
-        members += usize::from(is_member);
-        if !is_member || members <= LISTED_MEMBERS_MAX {
-            names.push(name.to_owned());
-        }
-    }
-    (names, members.saturating_sub(LISTED_MEMBERS_MAX))
 }
 
 pub async fn show(admin: &Admin, name: &str) -> Result<RemoteView, AdminError> {
@@ -351,17 +325,4 @@ pub async fn check(admin: &Admin, name: &str) -> Result<RemoteCheckView, AdminEr
         took_ms,
         buckets,
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_the_members_of_a_site_are_left_out() {
-        let members = std::iter::repeat_n(("member", true), LISTED_MEMBERS_MAX + 3);
-        let (names, unlisted) = listed_names(members.chain([("reports", false)]));
-        assert_eq!((names.len(), unlisted), (LISTED_MEMBERS_MAX + 1, 3));
-        assert_eq!(names[LISTED_MEMBERS_MAX], "reports");
-    }
 }
