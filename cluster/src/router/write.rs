@@ -21,7 +21,7 @@ use crate::membership::MembershipView;
 
 /// How often one write resolves its bucket again after a shard has rejected the bucket id.
 pub(super) const RESOLVE_MAX: u32 = 3;
-/// How long a write with a late deadline, such as the commit of a long upload, waits for a shard that has lost its quorum.
+/// How long a write with a late deadline, such as the commit of a long upload, waits for a shard without a quorum.
 const QUORUM_WAIT: Duration = Duration::from_secs(30);
 
 /// The hash point that determines a key's shard.
