@@ -222,7 +222,7 @@ impl AccessChecker {
         let deciding = self.authorizer.decide(self.buckets.as_deref(), context, required, params, bucket);
         let decided = deciding.await.map_err(|RecordUnavailable| slow_down())?;
         if let Some(bucket) = bucket.filter(|_| decided.0.is_allowed()) {
-            self.check_not_held(context.who, required.action, bucket)?;
+            self.check_not_held(context.who, required.action, bucket).await?;
         }
         Ok(decided)
     }

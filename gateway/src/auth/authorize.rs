@@ -25,6 +25,7 @@ use holdfast_wire::id::{BucketId, BucketName, ObjectKey};
 use holdfast_wire::object::{Object, Upload};
 use holdfast_wire::remote::RemoteBucket;
 use holdfast_wire::request::{GetObject, NotRead, RangeSpec};
+use holdfast_wire::site::SiteQuery;
 use parking_lot::Mutex;
 
 use self::cache::SizedCache;
@@ -65,6 +66,11 @@ pub trait BucketSource: Send + Sync + 'static {
 
     /// An open multipart upload that is stored in this cluster.
     async fn upload(&self, bucket: &Bucket, key: &str, id: &str) -> Result<Option<Upload>, RecordUnavailable>;
+
+    /// Whether this site [holds](holdfast_wire::site::SiteLink::held) the bucket. The read is linearizable.
+    async fn is_held(&self, _bucket: &BucketName) -> Result<bool, RecordUnavailable> {
+        Err(RecordUnavailable)
+    }
 
     /// The change feeds of these buckets. Without them, pulling and listening return 501.
     fn feeds(&self) -> Option<Arc<dyn FeedSource>> {
@@ -123,6 +129,14 @@ impl BucketSource for Router {
             Err(RouteError::NoSuchBucket) => BucketLookup::Missing,
             Err(_) => BucketLookup::Unknown,
         }
+    }
+
+    async fn is_held(&self, bucket: &BucketName) -> Result<bool, RecordUnavailable> {
+        if !self.has_site_changes() {
+            return Err(RecordUnavailable);
+        }
+        let reading = self.read_site(SiteQuery::Hold(bucket.clone())).await.map_err(|_| RecordUnavailable)?;
+        Ok(reading.settings.link.is_some_and(|link| link.held.contains_key(bucket)))
     }
 
     async fn record(

@@ -82,7 +82,7 @@ impl Rights {
     pub async fn is_withheld(&self, asker: Requester<'_>, bucket: &str) -> bool {
         !asker.who.is_root()
             && match self.buckets.find(bucket).await {
-                BucketLookup::Found(bucket) => withholds_names(&self.keyring, &bucket).await,
+                BucketLookup::Found(bucket) => withholds_names(&self.keyring, &*self.buckets, &bucket).await,
                 BucketLookup::Missing | BucketLookup::Unknown => true,
             }
     }

@@ -11,7 +11,7 @@ use holdfast_gateway_sync::feed::FeedSource;
 use holdfast_gateway_sync::replication::Replicator;
 use holdfast_gateway_sync::site::SiteReplicator;
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::id::ObjectKey;
+use holdfast_wire::id::{BucketName, ObjectKey};
 use holdfast_wire::object::{Object, Upload};
 use holdfast_wire::request::NotRead;
 use http::HeaderMap;
@@ -24,6 +24,10 @@ use crate::call::ObjectFingerprint;
 impl BucketSource for S3Service {
     async fn find(&self, name: &str) -> BucketLookup {
         self.router.find(name).await
+    }
+
+    async fn is_held(&self, bucket: &BucketName) -> Result<bool, RecordUnavailable> {
+        self.router.is_held(bucket).await
     }
 
     fn feeds(&self) -> Option<Arc<dyn FeedSource>> {

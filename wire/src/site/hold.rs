@@ -11,17 +11,24 @@ use crate::id::BucketName;
 use crate::identity::{EntityKind, Identities, IdentityChange, RecordName};
 use crate::replication::SiteRole;
 
-/// A list of more buckets than this may be [abridged](abridge), and therefore stands for all members.
+/// A list of one more bucket than this may be [abridged](abridge).
 pub const NAMED_HOLDS_MAX: usize = 1000;
 
 /// Bounds a list of buckets that are held or behind. It keeps one too many, by which the receiver sees the overflow.
 pub fn abridge(times: &BTreeMap<BucketName, u64>) -> BTreeMap<BucketName, u64> {
-    times.iter().take(NAMED_HOLDS_MAX + 1).map(|(name, time_ms)| (name.clone(), *time_ms)).collect()
+    abridge_from(times, 0)
 }
 
-/// Whether a list of buckets that are held or behind may lack some.
+/// Like [`abridge`], but begins at `position` modulo the length of the list, and wraps around at its end.
+pub fn abridge_from(times: &BTreeMap<BucketName, u64>, position: u64) -> BTreeMap<BucketName, u64> {
+    let skipped = position.checked_rem(times.len() as u64).unwrap_or(0) as usize;
+    let rotated = times.iter().skip(skipped).chain(times.iter().take(skipped));
+    rotated.take(NAMED_HOLDS_MAX + 1).map(|(name, time_ms)| (name.clone(), *time_ms)).collect()
+}
+
+/// Whether a list of buckets that are held or behind may lack some. A longer list has not been abridged.
 pub fn may_be_abridged(times: &BTreeMap<BucketName, u64>) -> bool {
-    times.len() > NAMED_HOLDS_MAX
+    times.len() == NAMED_HOLDS_MAX + 1
 }
 
 impl SiteSettings {

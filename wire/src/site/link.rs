@@ -68,7 +68,7 @@ pub struct SiteLink {
     pub check: SiteCheckState,
     /// At a standby, the members that only root may read until they have every write up to this time. Their rules may
     /// grant more than before, and the delete of an object that those were never meant for may still be on its way.
-    /// Most reads [abridge](Self::abridged) the list, so only [`is_held`](Self::is_held) may decide on access.
+    /// Most reads [abridge](Self::abridged) the list, so a bucket that it lacks [may be held](Self::may_be_held).
     pub held: BTreeMap<BucketName, u64>,
 }
 
@@ -96,7 +96,7 @@ pub struct SitePeer {
     pub blocked: BTreeSet<BucketName>,
     pub skipped_keys: BTreeSet<String>,
     pub wants_snapshot: bool,
-    /// The list is [abridged](abridge). The primary learns of further holds once it has released some of these.
+    /// The list is [abridged](super::abridge_from). Each response begins it at a random position.
     pub held: BTreeMap<BucketName, u64>,
 }
 
@@ -176,16 +176,30 @@ impl SiteLink {
     }
 
     /// Whether the bucket may be [held](Self::held). A record that is not a member's may be older than the link.
-    pub fn is_held(&self, bucket: &Bucket) -> bool {
-        if may_be_abridged(&self.held) {
-            return SiteMember::of(bucket).is_some() || !self.scope.excludes(bucket.name.as_str());
-        }
-        self.held.contains_key(&bucket.name)
+    pub fn may_be_held(&self, bucket: &Bucket) -> bool {
+        let is_replicated = || SiteMember::of(bucket).is_some() || !self.scope.excludes(bucket.name.as_str());
+        self.held.contains_key(&bucket.name) || (may_be_abridged(&self.held) && is_replicated())
     }
 
     /// The link with a bounded list of holds. The holds after an adoption must not be derived from it.
     pub fn abridged(&self) -> Self {
-        Self { held: abridge(&self.held), ..self.clone() }
+        self.with_holds(abridge(&self.held))
+    }
+
+    /// The link with other holds. Its own are not copied, because there may be one for every bucket.
+    pub fn with_holds(&self, held: BTreeMap<BucketName, u64>) -> Self {
+        Self {
+            remote: self.remote.clone(),
+            key: self.key.clone(),
+            scope: self.scope.clone(),
+            blocked: self.blocked.clone(),
+            skipped_keys: self.skipped_keys.clone(),
+            partner_report: self.partner_report.clone(),
+            job: self.job.clone(),
+            check: self.check.clone(),
+            held,
+            ..*self
+        }
     }
 
     /// What a gateway needs to decide on access. The partner's report is left out, so the result does not tell the

@@ -34,7 +34,7 @@ mod tests;
 pub use self::change::{GrantErasure, SiteAdoption, SiteChange, SiteConfirmation, SiteRefusal};
 pub use self::check::{SiteCheckState, SiteCheckSummary};
 pub use self::gateway::GatewayProfile;
-pub use self::hold::{NAMED_HOLDS_MAX, abridge, may_be_abridged, may_open};
+pub use self::hold::{NAMED_HOLDS_MAX, abridge, abridge_from, may_be_abridged, may_open};
 pub use self::link::{SettingsVersion, SiteJobLease, SiteLink, SitePeer};
 pub use self::member::{NAMED_MEMBERS_MAX, SiteMember, UnpairedReason};
 pub use self::pages::{

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::{BucketTransfer, ChangePage, PageStart, SiteBucket, SiteProgress, SiteSettings, StageMark};
+use super::{
+    BucketTransfer, ChangePage, PageStart, SiteBucket, SiteProgress, SiteSettings, StageMark, abridge, abridge_from,
+};
 use crate::id::{BucketId, BucketName};
 use crate::replication::{ReplicationProgress, SiteId};
 
@@ -43,9 +45,22 @@ pub enum SiteQuery {
     },
     /// Up to [`KEY_EXAMPLES`] members for each default encryption, with only that document.
     Encrypted,
+    /// No bucket. Of its holds, the link has only that of this bucket, if there is one.
+    Hold(BucketName),
+    /// No bucket. The link's holds are [abridged](abridge_from) from this position.
+    HoldsFrom(u64),
 }
 
 impl SiteQuery {
+    /// The holds that the link in the response has, out of all that are `held`.
+    pub fn select_holds(&self, held: &BTreeMap<BucketName, u64>) -> BTreeMap<BucketName, u64> {
+        match self {
+            Self::Hold(name) => held.get(name).map(|time_ms| (name.clone(), *time_ms)).into_iter().collect(),
+            Self::HoldsFrom(position) => abridge_from(held, *position),
+            _ => abridge(held),
+        }
+    }
+
     /// Selects what the adoption of a transfer with these buckets in its last page has to be planned for.
     pub fn affected_by(transfer: &BucketTransfer, last: &[SiteBucket]) -> Self {
         let removed = transfer.removed.iter().map(|name| (name.clone(), None));
@@ -61,7 +76,7 @@ impl SiteQuery {
 /// The response to a [`SiteQuery`], at one log index.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SiteReading {
-    /// It has the selected buckets, and the [abridged](super::SiteLink::abridged) link.
+    /// It has the selected buckets, and the link with the [selected holds](SiteQuery::select_holds).
     pub settings: SiteSettings,
     pub progress: SiteProgress,
     /// The root log index.

@@ -16,7 +16,7 @@ use s3s::S3Result;
 
 use super::{AccessChecker, denied};
 use crate::auth::Keyring;
-use crate::auth::authorize::BucketLookup;
+use crate::auth::authorize::{BucketLookup, BucketSource};
 use crate::call::{Call, CallerIdentity};
 
 impl AccessChecker {
@@ -63,9 +63,9 @@ impl AccessChecker {
 
     /// Delays an allowed action that shows objects or their names, while its bucket is
     /// [held](holdfast_wire::site::SiteLink::held).
-    pub(super) fn check_not_held(&self, who: &CallerIdentity, action: &str, bucket: &Bucket) -> S3Result<()> {
-        let is_held = self.keyring.site().is_some_and(|site| site.is_held(bucket));
-        if is_held && !who.is_root() && ["s3:GetObject", "s3:List"].iter().any(|read| action.starts_with(read)) {
+    pub(super) async fn check_not_held(&self, who: &CallerIdentity, action: &str, bucket: &Bucket) -> S3Result<()> {
+        let is_read = ["s3:GetObject", "s3:List"].iter().any(|read| action.starts_with(read));
+        if is_read && !who.is_root() && is_held(&self.keyring, self.buckets.as_deref(), bucket).await {
             return Err(retry_later(
                 "The access rules have changed, and this standby has not yet received all earlier writes to the bucket. \
                  Try again, or use the primary site.",
@@ -103,12 +103,20 @@ pub(super) fn check_rules_are_current(call: &Call, bucket: &Bucket) -> S3Result<
 }
 
 /// Whether only root may see the keys of the bucket, because it is fenced or may be held.
-pub async fn withholds_names(keyring: &Keyring, bucket: &Bucket) -> bool {
+pub async fn withholds_names(keyring: &Keyring, buckets: &dyn BucketSource, bucket: &Bucket) -> bool {
     match site_role(bucket) {
-        Some(SiteRole::Standby) => {
-            !keyring.confirm_now().await || keyring.site().is_some_and(|site| site.is_held(bucket))
-        }
+        Some(SiteRole::Standby) => !keyring.confirm_now().await || is_held(keyring, Some(buckets), bucket).await,
         role => role == Some(SiteRole::Fenced),
+    }
+}
+
+/// Queries the root group if the cached list of holds may be abridged and lacks the bucket. The response is at least as
+/// new as all rules that were read before the call. Without a response, the bucket counts as held.
+async fn is_held(keyring: &Keyring, buckets: Option<&dyn BucketSource>, bucket: &Bucket) -> bool {
+    let Some(site) = keyring.site().filter(|site| site.may_be_held(bucket)) else { return false };
+    match buckets {
+        Some(buckets) if !site.held.contains_key(&bucket.name) => buckets.is_held(&bucket.name).await.unwrap_or(true),
+        _ => true,
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use holdfast_cluster::router::Router;
+use holdfast_cluster::router::{RouteError, Router};
 use holdfast_gateway_iam::records;
 use holdfast_gateway_protocol::operation::Operation;
 use holdfast_gateway_sync::feed::delivery::Delivery;
@@ -13,12 +13,12 @@ use holdfast_gateway_sync::site::{ScopeOutcome, SiteError, SiteReplicator, SiteS
 use holdfast_test_node::{BUCKET, TestNode, store};
 use holdfast_wire::configuration::{BucketChange, Document};
 use holdfast_wire::encryption::secrets::Seal;
-use holdfast_wire::identity::{AccessKey, IdentityChange, User};
+use holdfast_wire::identity::{AccessKey, Identities, IdentityChange, User};
 use holdfast_wire::remote::{self, Remote};
 use holdfast_wire::replication::{Era, SiteRole};
 use holdfast_wire::seam::OsRandom;
 use holdfast_wire::site::{
-    BucketTransfer, PagedAdoption, SITE_USER, SiteChange, SiteConfirmation, SiteLink, SiteScope,
+    BucketTransfer, NAMED_HOLDS_MAX, PagedAdoption, SITE_USER, SiteChange, SiteConfirmation, SiteLink, SiteScope,
 };
 use tokio::time::{sleep, timeout};
 
@@ -27,7 +27,8 @@ use crate::assembly::{AssembledGateway, GatewaySettings, assemble};
 use crate::auth::access::AccessChecker;
 use crate::auth::directory::KEYS;
 use crate::auth::keyring::{IdentitySource, Keyring};
-use crate::call::{Call, ClientOrigin, Intent, ObjectName, SignedHead};
+use crate::auth::rights::{Requester, Rights};
+use crate::call::{Call, CallerIdentity, ClientOrigin, Intent, ObjectName, SignedHead};
 use crate::guard::request_id::RequestIds;
 
 const PARTNER: &str = "partner";
@@ -361,6 +362,45 @@ async fn a_rejoining_site_holds_its_buckets_although_no_rule_has_changed() {
     assert_eq!(east.control.demote(OnDivergence::Report).await.unwrap().outcome, DemotionOutcome::Rejoined);
     assert_eq!(east.as_user("GET", "/photos").await, 503);
     assert_eq!(east.control.promotion_facts().await.unwrap().held, ["photos".parse().unwrap()]);
+}
+
+/// A site at which the holds of other buckets fill the list that gateways poll.
+struct Crowded(Router);
+
+#[async_trait::async_trait]
+impl IdentitySource for Crowded {
+    async fn newer(&self, known: u64) -> Result<Option<Identities>, RouteError> {
+        IdentitySource::newer(&self.0, known).await
+    }
+
+    async fn poll(
+        &self,
+        known: &Identities,
+        site: Option<&SiteLink>,
+    ) -> Result<(Option<Identities>, Option<SiteLink>), RouteError> {
+        let (newer, link) = IdentitySource::poll(&self.0, known, site).await?;
+        let held = (0..=NAMED_HOLDS_MAX).map(|number| (format!("other-{number}").parse().unwrap(), 1));
+        Ok((newer, link.map(|link| link.with_holds(held.collect()))))
+    }
+}
+
+#[tokio::test]
+async fn the_root_group_decides_on_a_bucket_that_an_abridged_list_of_holds_lacks() {
+    let (east, west) = paired().await;
+    west.control.promote(true).await.unwrap();
+    assert_eq!(east.control.demote(OnDivergence::Report).await.unwrap().outcome, DemotionOutcome::Rejoined);
+
+    let source: Arc<dyn IdentitySource> = Arc::new(Crowded(east.router.clone()));
+    let keyring = Keyring::new(east.parts.keyring.root().clone(), &east.secret, Seams::real().clock, Some(source));
+    let rights = Rights::new(Arc::new(keyring), Arc::new(east.router.clone()), String::new());
+    let (who, headers) = (CallerIdentity::Anonymous, http::HeaderMap::new());
+    let origin = ClientOrigin { address: [127, 0, 0, 1].into(), secure: false };
+    let asker = Requester { who: &who, origin, headers: &headers };
+    assert!(rights.is_withheld(asker, "photos").await);
+
+    let (from, complete_ms) = (west.router.cluster().unwrap(), [("photos".parse().unwrap(), u64::MAX)].into());
+    east.router.change_site(SiteChange::Release { from, complete_ms }).await.unwrap();
+    assert!(!rights.is_withheld(asker, "photos").await);
 }
 
 /// Checks that west holds `photos` although east has no backlog, and that a pass ends the hold.

@@ -9,8 +9,12 @@
 use holdfast_cluster::router::RouteError;
 use holdfast_gateway_protocol::document_limits::SITE_BYTES;
 use holdfast_gateway_protocol::error::{custom, of_route};
+use holdfast_wire::id::ClusterId;
 use holdfast_wire::request::OmittedField;
-use holdfast_wire::site::{PartnerState, SiteChange, SiteLink, SiteRefusal};
+use holdfast_wire::site::{
+    NAMED_HOLDS_MAX, PartnerState, SiteChange, SiteLink, SitePeer, SiteQuery, SiteRefusal, abridge_from,
+    may_be_abridged,
+};
 use http::{HeaderMap, HeaderValue, Response, StatusCode, header};
 use http_body_util::{BodyExt, Limited};
 use s3s::{Body, S3Error, S3Result, s3_error};
@@ -61,16 +65,32 @@ impl SiteReplicator {
     async fn respond(&self, link: SiteLink, request: SiteRequest, reads_state: bool) -> S3Result<SiteResponse> {
         let cluster = self.cluster().map_err(of_route)?;
         if matches!(request.call, SiteCall::Probe) {
+            let report = Box::pin(self.rotated_report(link, cluster)).await.map_err(of_route)?;
             let state = if reads_state { Some(self.state().await.map_err(of_route)?) } else { None };
             let answer = Ok(SiteAnswer::Done);
-            return Ok(SiteResponse { report: link.report(cluster), answer, state: OmittedField(state) });
+            return Ok(SiteResponse { report, answer, state: OmittedField(state) });
         }
         let answer = match self.run(&link, request).await {
             Err(SiteError::Route(error)) if !matches!(error, RouteError::Root(_)) => return Err(of_route(error)),
             answer => answer.map_err(|error| error.to_string()),
         };
         let link = self.router().site().await.map_err(of_route)?.ok_or_else(denial)?;
-        Ok(SiteResponse { report: link.report(cluster), answer, state: OmittedField(None) })
+        let report = Box::pin(self.rotated_report(link, cluster)).await.map_err(of_route)?;
+        Ok(SiteResponse { report, answer, state: OmittedField(None) })
+    }
+
+    /// The report of `link` or of a later one. If it cannot name all holds, it begins at a random one, so that buckets
+    /// which never catch up do not hide the others from the primary.
+    async fn rotated_report(&self, mut link: SiteLink, cluster: ClusterId) -> Result<SitePeer, RouteError> {
+        if link.held.len() <= NAMED_HOLDS_MAX {
+            return Ok(link.report(cluster));
+        }
+
+        let position = self.replicator.seams().random.next_u64();
+        if may_be_abridged(&link.held) && self.router().has_site_changes() {
+            link = self.router().read_site(SiteQuery::HoldsFrom(position)).await?.settings.link.unwrap_or(link);
+        }
+        Ok(SitePeer { held: abridge_from(&link.held, position), ..link.report(cluster) })
     }
 
     async fn state(&self) -> Result<PartnerState, RouteError> {

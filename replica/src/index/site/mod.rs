@@ -53,7 +53,7 @@ impl Index {
         let mut reading = SiteReading {
             settings: SiteSettings {
                 cluster,
-                link: resident.site.as_ref().map(|link| link.abridged()),
+                link: resident.site.as_ref().map(|link| link.with_holds(query.select_holds(&link.held))),
                 identities: (*resident.identities).clone(),
                 buckets: Vec::new(),
             },
@@ -67,7 +67,7 @@ impl Index {
             next: None,
         };
         match query {
-            SiteQuery::Link => {}
+            SiteQuery::Link | SiteQuery::Hold(_) | SiteQuery::HoldsFrom(_) => {}
             SiteQuery::Page(start) => reading.page = changes::page(resident, start, &mut reading.settings.buckets),
             SiteQuery::Affected { has_all, origins, .. } => {
                 if let Some(staged) = staged {

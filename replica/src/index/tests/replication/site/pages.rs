@@ -159,14 +159,22 @@ fn an_abridged_list_holds_all_members_and_each_needs_its_own_release() {
     let polled = west.index.site_for_gateways().unwrap();
     assert_eq!([read.held.len(), polled.held.len(), west.report().held.len()], [NAMED_HOLDS_MAX + 1; 3]);
     assert!(!polled.held.contains_key(&west.bucket("photos").name));
-    assert!(polled.is_held(&west.bucket("photos")) && !polled.is_held(&west.bucket("own-notes")));
+    assert!(polled.may_be_held(&west.bucket("photos")) && !polled.may_be_held(&west.bucket("own-notes")));
+
+    let holds = |query: SiteQuery| west.read(query).settings.link.unwrap().held;
+    let [first, photos, own] = ["bucket-0000", "photos", "own-notes"].map(|name| west.bucket(name).name.clone());
+    assert_eq!(holds(SiteQuery::Hold(photos.clone())), at(vec![photos.clone()], 30));
+    assert!(holds(SiteQuery::Hold(own)).is_empty());
+    let wrapped = holds(SiteQuery::HoldsFrom(2 * all.len() as u64 - 1));
+    assert_eq!(wrapped.len(), NAMED_HOLDS_MAX + 1);
+    assert!(wrapped.contains_key(&photos) && wrapped.contains_key(&first));
 
     for is_photos_held in [true, false] {
         let complete_ms = at(west.report().held.into_keys().collect(), 31);
         west.change(SiteChange::Release { from: ClusterId(1), complete_ms }).unwrap();
         let polled = west.index.site_for_gateways().unwrap();
-        assert_eq!(polled.is_held(&west.bucket("photos")), is_photos_held);
-        assert!(!polled.is_held(&west.bucket("bucket-0000")));
+        assert_eq!(polled.may_be_held(&west.bucket("photos")), is_photos_held);
+        assert!(!polled.may_be_held(&west.bucket("bucket-0000")));
     }
 }
 
@@ -180,7 +188,12 @@ fn gateways_get_every_hold_until_the_site_is_paged() {
     let mut snapshot = east.snapshot();
     snapshot.behind = snapshot.buckets.iter().map(|bucket| (bucket.name.clone(), 30)).collect();
     west.adopt(&snapshot, false).unwrap();
-    assert_eq!(west.index.site_for_gateways().unwrap().held, snapshot.behind);
+    let polled = west.index.site_for_gateways().unwrap();
+    assert_eq!(polled.held, snapshot.behind);
+
+    let photos = west.bucket("photos");
+    snapshot.behind.remove(&photos.name);
+    assert!(polled.may_be_held(&photos) && !polled.with_holds(snapshot.behind).may_be_held(&photos));
 }
 
 #[test]
