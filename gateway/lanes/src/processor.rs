@@ -35,11 +35,11 @@ impl Lockstep for Md5 {
 
 impl Lockstep for Sha256 {
     fn accelerated() -> Vec<Kernel<Self>> {
-        let instructions = Kernel { name: "SHA instructions", lanes_min: 1, compress: Self::compress_scalar };
-        let kernels = has_sha_instructions().then_some(instructions).into_iter();
         #[cfg(target_arch = "x86_64")]
-        let kernels = kernels.chain(crate::x86::sha256_kernels());
-        kernels.collect()
+        return crate::x86::sha256_kernels();
+        // On other processors, `sha2` uses SHA instructions in the scalar kernel if they exist.
+        #[cfg(not(target_arch = "x86_64"))]
+        Vec::new()
     }
 
     fn compress_scalar(lanes: &mut [Lane<'_, Self>]) {
@@ -47,14 +47,4 @@ impl Lockstep for Sha256 {
             Self::compress_alone(lane.state, lane.blocks);
         }
     }
-}
-
-/// Whether `sha2` finds the instructions that it needs.
-fn has_sha_instructions() -> bool {
-    #[cfg(target_arch = "x86_64")]
-    return is_x86_feature_detected!("sha") && is_x86_feature_detected!("sse4.1");
-    #[cfg(target_arch = "aarch64")]
-    return std::arch::is_aarch64_feature_detected!("sha2");
-    #[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64")))]
-    false
 }

@@ -3,6 +3,8 @@
 //! AVX-512 runs the same source code. The compiler then uses its rotations, its three-input logic and its 32 registers.
 //! The registers stay 256 bits wide, because wider ones lower the clock of some processors.
 
+mod sha_pairs;
+
 use std::arch::x86_64::{
     __m256i, _mm256_add_epi32, _mm256_and_si256, _mm256_loadu2_m128i, _mm256_or_si256, _mm256_set_epi64x,
     _mm256_shuffle_epi8, _mm256_sllv_epi32, _mm256_srlv_epi32, _mm256_ternarylogic_epi32, _mm256_unpackhi_epi32,
@@ -31,9 +33,14 @@ pub fn md5_kernels() -> Vec<Kernel<Md5>> {
     kernels
 }
 
-/// The SHA-256 kernels with lanes that this processor supports, fastest first.
+/// The SHA-256 kernels that this processor supports, fastest first.
 pub fn sha256_kernels() -> Vec<Kernel<Sha256>> {
     let mut kernels = Vec::new();
+    if is_x86_feature_detected!("sha") && is_x86_feature_detected!("ssse3") {
+        // SAFETY: the processor has the features that the function enables.
+        let compress: fn(&mut [Lane<'_, Sha256>]) = |lanes| unsafe { sha_pairs::compress(lanes) };
+        kernels.push(Kernel { name: "SHA instructions", lanes_min: 1, compress });
+    }
     if has_avx512() {
         // SAFETY: the processor has the features that the function enables.
         kernels.push(Kernel { name: "AVX-512", lanes_min: 1, compress: |lanes| unsafe { sha256_avx512(lanes) } });
