@@ -23,6 +23,8 @@ const ROUND_TRIPS: u32 = 10;
 const METRICS_LAG: Duration = Duration::from_secs(1);
 /// The pause before each measurement, in which the background work of the previous step ends.
 const SETTLE: Duration = Duration::from_secs(10);
+/// The nodes keep the ID of each request that has created a bucket for a minute, and then evict it with log entries.
+const REQUEST_IDS_EVICTED_AFTER: Duration = Duration::from_secs(65);
 /// The interval at which the chart's monitors read the metrics.
 const SCRAPE_INTERVAL: Duration = Duration::from_secs(30);
 /// The clients that create buckets. Their requests share the syncs of the logs.
@@ -62,6 +64,8 @@ pub async fn table(options: &Options) -> Measured<()> {
         let began = Instant::now();
         pair.grow_to(buckets).await?;
         eprintln!("{buckets} buckets were created and paired in {:.0} s", began.elapsed().as_secs_f64());
+
+        sleep(REQUEST_IDS_EVICTED_AFTER).await;
         costs.push(pair.costs(schedule).await?);
     }
 
