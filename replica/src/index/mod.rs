@@ -349,11 +349,6 @@ impl Index {
         self.0.engine.current_outage()
     }
 
-    /// See [`Engine::is_crowded`].
-    pub fn is_crowded(&self) -> bool {
-        self.0.engine.is_crowded()
-    }
-
     /// Opens a point-in-time view, for several reads that must be consistent.
     pub fn reader(&self) -> IndexReader {
         let inner = &*self.0;

@@ -2,7 +2,6 @@
 
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::{Stream, StreamExt};
 use holdfast_wire::histogram::Histogram;
@@ -11,16 +10,13 @@ use openraft::alias::{SnapshotMetaOf, SnapshotOf};
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine, Snapshot};
 use tokio::sync::watch;
 use tokio::task::yield_now;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::commit_tracker::CommitTracker;
 use super::types::{self, LogId, MemberSets, StoredMembership, Types};
 use crate::file::Lane;
 use crate::format::Format;
 use crate::index::{Applied, CommittedEntry, Effects, Index, IndexError, IndexSnapshot, Installer};
-
-/// How long a batch of entries waits, at most once, if the index is [crowded](Index::is_crowded).
-const CROWDED_DELAY: Duration = Duration::from_millis(1);
 
 /// One group's Raft.
 pub type Raft = openraft::Raft<Types, Machine>;
@@ -94,7 +90,6 @@ impl RaftStateMachine<Types> for Machine {
     where
         S: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin + Send,
     {
-        let mut has_waited = false;
         while let Some(next) = entries.next().await {
             let (entry, responder) = next?;
             let position = types::position(&entry.log_id);
@@ -108,10 +103,6 @@ impl RaftStateMachine<Types> for Machine {
             self.commits.announce(position.index);
             while self.index.prepare_for(&what).map_err(io_error)? {
                 yield_now().await;
-            }
-            if !has_waited && self.index.is_crowded() {
-                has_waited = true;
-                sleep(CROWDED_DELAY).await;
             }
             let began = Instant::now();
             let (outcome, effects) = self.index.apply(position, what).map_err(io_error)?;

@@ -79,10 +79,6 @@ impl Engine for WatchedEngine<dyn Engine> {
         self.inner.leave();
     }
 
-    fn is_crowded(&self) -> bool {
-        self.watchdog.workers.is_crowded()
-    }
-
     /// Each read that hangs holds a thread, so gateways must turn to other nodes long before the disk counts as hung.
     fn current_outage(&self) -> Option<EngineOutage> {
         self.inner.current_outage().or_else(|| {

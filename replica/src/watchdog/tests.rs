@@ -122,17 +122,6 @@ async fn a_thread_that_has_handed_over_its_tasks_occupies_no_worker() {
     assert!(!has_handed_over());
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_workers_are_crowded_only_during_a_call_that_another_has_waited_for_in_vain() {
-    let reserve = WorkerReserve::default();
-    reserve.run(|| {
-        assert!(!reserve.is_crowded());
-        reserve.run(|| ());
-        assert!(reserve.is_crowded());
-    });
-    assert!(!reserve.is_crowded());
-}
-
 #[tokio::test(start_paused = true)]
 async fn a_measurement_of_space_that_hangs_is_neither_awaited_nor_repeated() {
     let (jobs, queue) = mpsc::channel();

@@ -11,8 +11,10 @@ use tokio::runtime::Handle;
 
 use crate::file::{blocking, has_handed_over};
 
-/// How often the last free worker looks whether another has returned. That takes about as long as a handover.
-const SPINS: u32 = 500;
+/// How often the last free worker looks whether another has returned, which takes less time than a handover.
+const SPINS: u32 = 200;
+/// How often it then gives up its core. If cores are scarce, the other worker usually waits for one and not for the disk.
+const YIELDS: u32 = 8;
 
 thread_local! {
     /// The number of workers in this thread's runtime, or 0 on a lane.
@@ -52,22 +54,17 @@ impl WorkerReserve {
 
     fn occupy(&self, most: usize) -> Option<OccupiedWorker<'_>> {
         self.runtime.get_or_init(Handle::current);
-        let spins = if self.are_slow.load(Relaxed) { 1 } else { SPINS };
-        for _ in 0..spins {
+        let attempts = if self.are_slow.load(Relaxed) { 1 } else { SPINS + YIELDS };
+        for attempt in 0..attempts {
             let occupied = self.occupied.load(Relaxed);
             if occupied < most && self.occupied.compare_exchange(occupied, occupied + 1, Relaxed, Relaxed).is_ok() {
                 self.are_slow.store(false, Relaxed);
                 return Some(OccupiedWorker(&self.occupied));
             }
-            std::hint::spin_loop();
+            if attempt < SPINS { std::hint::spin_loop() } else { std::thread::yield_now() }
         }
         self.are_slow.store(true, Relaxed);
         None
-    }
-
-    /// Whether a call would now have to hand over its thread's tasks, because a slow one is still in progress.
-    pub fn is_crowded(&self) -> bool {
-        self.are_slow.load(Relaxed) && self.occupied.load(Relaxed) + 1 >= WORKERS.with(|workers| *workers).max(2)
     }
 
     /// If a blocked worker was the one that polled sockets and timers, the others sleep until a task wakes one.

@@ -156,10 +156,6 @@ pub trait Engine: EngineView + 'static {
     fn opens_files(&self) -> bool {
         false
     }
-    /// Whether each call would now cost a change of threads. That usually ends within a millisecond.
-    fn is_crowded(&self) -> bool {
-        false
-    }
     /// The failure that currently makes the engine unavailable, if any.
     fn current_outage(&self) -> Option<EngineOutage> {
         None
