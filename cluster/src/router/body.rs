@@ -90,7 +90,7 @@ impl ResumableBody {
                 Err(_) => CallError::Unknown { reason: format!("no data received for {STALL_TIMEOUT:?}") },
             };
             tracing::debug!(node = %self.open.node(), %failure, left = self.left, "object stream was interrupted");
-            if let Err(error) = self.resume_from_other_replica(failure).await {
+            if let Err(error) = Box::pin(self.resume_from_other_replica(failure)).await {
                 tracing::warn!(%error, left = self.left, "failed to resume an object stream; aborting the download");
                 return Some(Err(error));
             }

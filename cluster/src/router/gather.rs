@@ -56,7 +56,7 @@ impl RouterCore {
         let planner = asked.open.node();
         let read = GatheredRead { core: self.clone(), point, group: asked.group, planner, seats };
 
-        match timeout(self.options.attempt, assemble::started(read.into_stream(runs))).await {
+        match Box::pin(timeout(self.options.attempt, assemble::started(read.into_stream(runs)))).await {
             Ok(Ok(stream)) => {
                 asked.body = Body { len: None, stream };
                 true

@@ -369,6 +369,9 @@ impl RaftGroup {
 
     /// Waits until everything up to `index` is applied here.
     pub async fn wait_applied(&self, index: u64, deadline: Instant) -> Result<(), CallError> {
+        if *self.applied.borrow() >= index {
+            return Ok(());
+        }
         let mut applied = self.applied.clone();
         match timeout_at(deadline, applied.wait_for(|applied| *applied >= index)).await {
             Ok(Ok(_)) => Ok(()),

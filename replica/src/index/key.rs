@@ -73,6 +73,8 @@ pub mod local;
 pub mod replication;
 mod tables;
 
+use std::borrow::Cow;
+
 use holdfast_wire::id::{BlobId, BucketId, GroupId, Seq, UploadId};
 use sha2::{Digest, Sha256};
 
@@ -148,18 +150,17 @@ pub fn state(bucket: BucketId, key: &str) -> Suffix {
 
 /// A key of [`Table::Versions`].
 pub fn version(bucket: BucketId, key: &[u8], seq: Seq) -> Suffix {
-    newest_first(versions_of(bucket, key), seq)
+    newest_first(Table::Versions, bucket, key, seq)
 }
 
-fn newest_first(mut suffix: Suffix, seq: Seq) -> Suffix {
-    suffix.extend_from_slice(&(!seq.group.0).to_be_bytes());
-    suffix.extend_from_slice(&(!seq.index).to_be_bytes());
-    suffix
+fn newest_first(table: Table, bucket: BucketId, key: &[u8], seq: Seq) -> Suffix {
+    let (group, index) = ((!seq.group.0).to_be_bytes(), (!seq.index).to_be_bytes());
+    suffix(table, &[&bucket.0.to_be_bytes(), &escape(key), &[0, 0], &group, &index])
 }
 
 /// A key of [`Table::Deleted`].
 pub fn deleted(bucket: BucketId, key: &[u8], seq: Seq) -> Suffix {
-    newest_first(deleted_of(bucket, key), seq)
+    newest_first(Table::Deleted, bucket, key, seq)
 }
 
 /// The row prefix of all retained objects with this object key.
@@ -174,7 +175,7 @@ pub fn deleted_with(bucket: BucketId, prefix: &[u8]) -> Suffix {
 
 /// A key of [`Table::DeletedAt`].
 pub fn deleted_at(time_ms: u64, bucket: BucketId, key: &[u8], seq: Seq) -> Suffix {
-    at_time(Table::DeletedAt, time_ms, bucket, &ExpiryKind::Version(key.to_vec(), seq))
+    version_at(Table::DeletedAt, time_ms, bucket, key, seq)
 }
 
 /// The row prefix of all versions of one object key.
@@ -243,21 +244,17 @@ pub fn expiry(time_ms: u64, bucket: BucketId, what: &ExpiryKind) -> Suffix {
 }
 
 fn at_time(table: Table, time_ms: u64, bucket: BucketId, what: &ExpiryKind) -> Suffix {
-    let mut suffix = suffix(table, &[&time_ms.to_be_bytes(), &bucket.0.to_be_bytes()]);
     match what {
-        ExpiryKind::Version(key, seq) => {
-            suffix.push(0);
-            suffix.extend_from_slice(&escape(key));
-            suffix.extend_from_slice(&[0, 0]);
-            suffix.extend_from_slice(&seq.group.0.to_be_bytes());
-            suffix.extend_from_slice(&seq.index.to_be_bytes());
-        }
+        ExpiryKind::Version(key, seq) => version_at(table, time_ms, bucket, key, *seq),
         ExpiryKind::Upload(id) => {
-            suffix.push(1);
-            suffix.extend_from_slice(&id.0.to_be_bytes());
+            suffix(table, &[&time_ms.to_be_bytes(), &bucket.0.to_be_bytes(), &[1], &id.0.to_be_bytes()])
         }
     }
-    suffix
+}
+
+fn version_at(table: Table, time_ms: u64, bucket: BucketId, key: &[u8], seq: Seq) -> Suffix {
+    let (group, index) = (seq.group.0.to_be_bytes(), seq.index.to_be_bytes());
+    suffix(table, &[&time_ms.to_be_bytes(), &bucket.0.to_be_bytes(), &[0], &escape(key), &[0, 0], &group, &index])
 }
 
 /// The first key of [`Table::Expiry`] that is not before this time.
@@ -374,7 +371,10 @@ pub fn read_number(suffix: &[u8]) -> Option<u64> {
     Some(u64::from_be_bytes(suffix.get(1..)?.try_into().ok()?))
 }
 
-fn escape(key: &[u8]) -> Vec<u8> {
+fn escape(key: &[u8]) -> Cow<'_, [u8]> {
+    if !key.contains(&0) {
+        return Cow::Borrowed(key);
+    }
     let mut escaped = Vec::with_capacity(key.len() + 2);
     for &byte in key {
         escaped.push(byte);
@@ -382,7 +382,7 @@ fn escape(key: &[u8]) -> Vec<u8> {
             escaped.push(0xff);
         }
     }
-    escaped
+    Cow::Owned(escaped)
 }
 
 #[cfg(test)]

@@ -286,7 +286,8 @@ impl Index {
             batch.extend(self.note_purge(GroupRows::new(&*inner.engine, prefix), purge)?);
         }
         let mut add = |space, suffix: &[u8], value: Option<Bytes>| {
-            let mut key = Vec::with_capacity(PREFIX + suffix.len());
+            // The spare byte lets the engine prepend the key space in place.
+            let mut key = Vec::with_capacity(1 + PREFIX + suffix.len());
             key.extend_from_slice(&prefix);
             key.extend_from_slice(suffix);
             batch.push(match value {

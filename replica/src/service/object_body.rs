@@ -76,7 +76,7 @@ impl ObjectBody {
                         ByteRun::Inline(bytes.slice(within.start as usize..within.end as usize))
                     }
                     PieceSource::Blob(blob) => {
-                        ByteRun::Blob(readable::open(&handler.custody, group.id(), *blob).await?, within)
+                        ByteRun::Blob(Box::pin(readable::open(&handler.custody, group.id(), *blob)).await?, within)
                     }
                 });
             }
@@ -128,7 +128,7 @@ impl ObjectBody {
             .boxed();
 
         // An error in place of the response makes the gateway try another replica.
-        let stream = if begins_coded { assemble::started(stream).await? } else { stream };
+        let stream = if begins_coded { Box::pin(assemble::started(stream)).await? } else { stream };
         Ok(Body { len: Some(len), stream })
     }
 }

@@ -36,7 +36,7 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
     let (mut id, write) = (request.request, request.write);
     let Some(bucket) = group.index().bucket(write.bucket()) else {
         // The shard's copy of the bucket may not be applied yet. The state at the read index decides.
-        return refuse_unknown_bucket(&group, &write, deadline).await;
+        return Box::pin(refuse_unknown_bucket(&group, &write, deadline)).await;
     };
     let mut ack = request.ack.unwrap_or_else(|| bucket.ack());
     if PlantedBug::OneReplica.is_planted() {
@@ -75,7 +75,7 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
         let need = quota::need(&group, &write).map_err(CallError::unavailable)?;
         if !quota::has_room(&group, bucket.id, need).map_err(CallError::unavailable)? {
             // Propose it regardless: it may be a retry of a request that succeeded, or need less than the estimate.
-            full = !quota::ask(&handler.member, &bucket, group.id(), need, deadline).await?;
+            full = !Box::pin(quota::ask(&handler.member, &bucket, group.id(), need, deadline)).await?;
         }
     }
     let request = (!PlantedBug::AppliedTwice.is_planted()).then_some(id);
@@ -86,7 +86,7 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
         handler.feeds.written(&group, bucket.id);
     }
     if let WriteOutcome::Refused(Refusal::ShareUsedUp { need }) = outcome
-        && (full || !quota::ask(&handler.member, &bucket, group.id(), need, deadline).await?)
+        && (full || !Box::pin(quota::ask(&handler.member, &bucket, group.id(), need, deadline)).await?)
     {
         outcome = WriteOutcome::Refused(Refusal::QuotaExceeded);
     }

@@ -61,6 +61,7 @@ impl KeySpace {
 pub type KeyBuffer = SmallVec<[u8; 128]>;
 
 /// The key that consists of `prefix` and `suffix`.
+#[inline]
 pub fn joined(prefix: &[u8], suffix: &[u8]) -> KeyBuffer {
     let mut key = KeyBuffer::with_capacity(prefix.len() + suffix.len());
     key.extend_from_slice(prefix);

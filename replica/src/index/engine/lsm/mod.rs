@@ -211,7 +211,7 @@ impl Drop for Lsm {
 impl EngineView for Lsm {
     fn get(&self, space: KeySpace, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         // Read the newest value, regardless of its sequence number.
-        Ok(self.shared.tree.get(whole(space, key), u64::MAX)?.map(Bytes::from))
+        Ok(self.shared.tree.get(whole(space, key).as_slice(), u64::MAX)?.map(Bytes::from))
     }
 
     fn range<'a>(&'a self, space: KeySpace, from: &[u8], to: &[u8]) -> Box<dyn Iterator<Item = EngineRow> + Send + 'a> {
@@ -231,13 +231,13 @@ impl Engine for Lsm {
             for mutation in mutations {
                 let (size, _) = buffer.insert(match mutation {
                     Mutation::Put(space, key, value) => {
-                        let key = whole(space, &key);
+                        let key = into_whole(space, key);
                         shared.gaps.fill(&key);
-                        InternalValue::from_components(&key[..], value, number, ValueType::Value)
+                        InternalValue::from_components(key, value, number, ValueType::Value)
                     }
                     Mutation::Remove(space, key) => {
                         removed += 1;
-                        InternalValue::new_tombstone(&whole(space, &key)[..], number)
+                        InternalValue::new_tombstone(into_whole(space, key), number)
                     }
                 });
                 bytes += size;
@@ -301,7 +301,7 @@ struct LsmView {
 
 impl EngineView for LsmView {
     fn get(&self, space: KeySpace, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        Ok(self.shared.tree.get(whole(space, key), self.pin.number())?.map(Bytes::from))
+        Ok(self.shared.tree.get(whole(space, key).as_slice(), self.pin.number())?.map(Bytes::from))
     }
 
     fn range<'a>(&'a self, space: KeySpace, from: &[u8], to: &[u8]) -> Box<dyn Iterator<Item = EngineRow> + Send + 'a> {
@@ -316,6 +316,13 @@ impl EngineView for LsmView {
 /// Builds a tree key by prefixing `key` with the byte of its key space.
 fn whole(space: KeySpace, key: &[u8]) -> KeyBuffer {
     joined(&[space as u8], key)
+}
+
+/// Like [`whole`], but in place. A key with one spare byte needs no allocation.
+fn into_whole(space: KeySpace, mut key: Vec<u8>) -> Vec<u8> {
+    key.reserve_exact(1);
+    key.insert(0, space as u8);
+    key
 }
 
 fn rows<'a>(
