@@ -21,7 +21,7 @@ use holdfast_gateway_protocol::operation::{Operation, OperationSupport, Requirem
 use holdfast_gateway_protocol::query;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::remote::RemoteBucket;
-use http::{HeaderMap, Uri};
+use http::{HeaderMap, Uri, header};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 
 pub use self::standby::is_fenced;
@@ -37,6 +37,7 @@ use crate::call::{
     AccessPermit, Call, CallerIdentity, DecisionSubject, DeniedAction, Intent, ListPermission, ObjectName, Params,
     SignedHead,
 };
+use crate::guard::credentials::SECURITY_TOKEN;
 use crate::minio::PendingBuckets;
 
 /// The access check. Cheap to clone.
@@ -110,7 +111,7 @@ impl AccessChecker {
         call.notes().source.clone_from(&intent.source);
         let (mut based_on, mut allowed) = (None, vec![true; intent.batch.len()]);
         if !who.is_root() && intent.batch.is_empty() {
-            based_on = match self.check(call, &intent).await {
+            based_on = match Box::pin(self.check(call, &intent)).await {
                 Err(error) if is_denial(&error) && intent.upload.is_some() => {
                     Box::pin(self.check_as_created(call, &intent)).await?.ok_or(error)?
                 }
@@ -118,7 +119,7 @@ impl AccessChecker {
             };
         }
         for (one, allowed) in intent.batch.iter().zip(&mut allowed).filter(|_| !who.is_root()) {
-            match self.check(call, one).await {
+            match Box::pin(self.check(call, one)).await {
                 Err(error) if is_denial(&error) => *allowed = false,
                 checked => drop(checked?),
             }
@@ -137,10 +138,11 @@ impl AccessChecker {
 
     /// Removes the response headers that the caller of a read has no right to see.
     pub async fn redact(&self, call: &Call, headers: &mut HeaderMap) {
-        let (Ok(context), Ok(permit)) = (self.context(call), call.permit()) else { return };
-        if context.who.is_root() || !matches!(call.operation, Operation::GetObject | Operation::HeadObject) {
+        let is_read = matches!(call.operation, Operation::GetObject | Operation::HeadObject);
+        if !is_read || call.who().is_some_and(CallerIdentity::is_root) {
             return;
         }
+        let (Ok(context), Ok(permit)) = (self.context(call), call.permit()) else { return };
         for (name, action) in GUARDED_HEADERS {
             if !headers.contains_key(name) {
                 continue;
@@ -395,14 +397,14 @@ fn parameter(uri: &Uri, name: &str) -> Option<String> {
 /// The session token, from the header or the query. Some clients send an empty one if `AWS_SESSION_TOKEN` is set but
 /// empty, which counts as none.
 pub(crate) fn token(headers: &HeaderMap, uri: &Uri) -> Option<String> {
-    let in_header = headers.get("x-amz-security-token").and_then(|value| value.to_str().ok()).map(str::to_owned);
+    let in_header = headers.get(SECURITY_TOKEN).and_then(|value| value.to_str().ok()).map(str::to_owned);
     let is_set = |token: &String| !token.is_empty();
     in_header.filter(is_set).or_else(|| parameter(uri, "X-Amz-Security-Token").filter(is_set))
 }
 
 /// Whether the signature is scoped to a service other than S3.
 fn signed_for_another(headers: &HeaderMap, uri: &Uri) -> bool {
-    let in_header = headers.get("authorization").map(|value| String::from_utf8_lossy(value.as_bytes()));
+    let in_header = headers.get(header::AUTHORIZATION).map(|value| String::from_utf8_lossy(value.as_bytes()));
     let text = in_header.or_else(|| parameter(uri, "X-Amz-Credential").map(Into::into));
     text.is_some_and(|text| !text.contains("/s3/aws4_request"))
 }

@@ -61,9 +61,9 @@ struct Held {
     place: Option<Place>,
     /// The length of the body for which `place` was taken before the tenant was known.
     anonymous_length: Option<u64>,
-    work: Option<WorkLease>,
+    work: Option<Box<WorkLease>>,
     /// Those of a large upload, from its admission until its handler ends.
-    upload_turns: Option<UploadTurns>,
+    upload_turns: Option<Box<UploadTurns>>,
     /// Replaces `place` in a request that waits for changes.
     _watching: Option<Permit>,
     uncounted: RequestCounts,
@@ -200,7 +200,7 @@ impl RequestAdmission {
         let is_large_upload = self.operation.streams() && !self.operation.is_of_partner() && self.length > SMALL_BODY;
         if is_large_upload && self.gate().limits_work() {
             let turns = UploadTurns::new(self.gate().clone(), tenant.name.clone(), self.length);
-            self.state.lock().upload_turns = Some(turns);
+            self.state.lock().upload_turns = Some(Box::new(turns));
         }
 
         // The small requests of a lone tenant need no turns.
@@ -210,7 +210,7 @@ impl RequestAdmission {
             let work = work.ok_or_else(|| shortage_refusal(Resource::Work))?;
             let is_contested_write = terms.has_rival && self.is_write && !is_long;
             let lease = if is_contested_write { WorkLease::for_write(work) } else { WorkLease::new(work, units) };
-            self.state.lock().work = Some(lease);
+            self.state.lock().work = Some(Box::new(lease));
 
             // A read from memory ends within one poll. Without this, a tenant would never hold more than one request's
             // work for each thread, and all its other requests would stand in the runtime's queue, ahead of its rivals.
@@ -229,7 +229,7 @@ impl RequestAdmission {
         }
 
         let (permit, granted) = self.gate().enqueue(tenant, wanted)?;
-        timeout(within, granted).await.ok()?.ok()?;
+        Box::pin(timeout(within, granted)).await.ok()?.ok()?;
         Some(permit)
     }
 

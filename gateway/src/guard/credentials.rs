@@ -10,13 +10,16 @@ use holdfast_gateway_protocol::operation::Operation;
 use holdfast_gateway_protocol::query::{self, QueryPair};
 use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use http::request::Parts;
-use http::{HeaderMap, HeaderValue, StatusCode, header};
+use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use s3s_sigv4::{AuthorizationV4, CredentialV4};
 
 use super::version_2::PresignedV2;
 
 /// The prefix of the access key IDs of sessions. No other key may use it.
 pub const SESSION_PREFIX: &str = "ASIA";
+
+/// The header that carries the token of a session.
+pub const SECURITY_TOKEN: HeaderName = HeaderName::from_static("x-amz-security-token");
 
 /// The credentials that a query carries.
 #[derive(Default)]
@@ -68,9 +71,8 @@ pub fn check(parts: &Parts, operation: Operation, query: &str) -> Result<(), Gua
     if in_query.version_2 && in_header.is_none() && parts.extensions.get::<PresignedV2>().is_none() {
         return Err(unsupported_version());
     }
-    let session_key = in_query.session_key || in_header.is_some_and(names_session_key);
-    let has_token = in_query.token || parts.headers.get("x-amz-security-token").is_some_and(|token| !token.is_empty());
-    if has_token && !session_key {
+    let has_token = in_query.token || parts.headers.get(SECURITY_TOKEN).is_some_and(|token| !token.is_empty());
+    if has_token && !in_query.session_key && !in_header.is_some_and(names_session_key) {
         return Err(invalid_token());
     }
     if in_header.is_some() && (in_query.version_4 || in_query.version_2 || operation == Operation::PostObject) {
@@ -81,7 +83,9 @@ pub fn check(parts: &Parts, operation: Operation, query: &str) -> Result<(), Gua
         )
         .with("ArgumentName", "Authorization"));
     }
-    let parsed = in_header.and_then(|value| AuthorizationV4::parse(str::from_utf8(value.as_bytes()).ok()?).ok());
+    // A short list cannot repeat a name too often, so most headers need not be parsed here.
+    let long = in_header.filter(|value| value.as_bytes().split(|&byte| byte == b';').count() > SIGNED_HEADER_REPEATS);
+    let parsed = long.and_then(|value| AuthorizationV4::parse(str::from_utf8(value.as_bytes()).ok()?).ok());
     if in_query.repeats_headers || parsed.is_some_and(|parsed| repeats_too_often(parsed.signed_headers)) {
         let message = format!("A name can occur at most {SIGNED_HEADER_REPEATS} times in SignedHeaders");
         return Err(GuardRefusal::invalid_argument(message, RefusalCause::Credentials));

@@ -11,7 +11,7 @@ use holdfast_gateway_protocol::operation::Operation;
 use holdfast_gateway_protocol::query;
 use holdfast_wire::context::{self, RequestContext, RequestTag, Trace};
 use http::request::Parts;
-use http::{Method, Response, StatusCode, Uri};
+use http::{HeaderName, Method, Response, StatusCode, Uri};
 use tokio::time::Instant;
 
 use self::access_line::AccessFacts;
@@ -24,6 +24,8 @@ use crate::front::activity::ActiveRequest;
 use crate::front::admission::RequestAdmission;
 use crate::guard::request_id::RequestId;
 use crate::trace::FinishedRequest;
+
+const BYPASS_RETENTION: HeaderName = HeaderName::from_static("x-amz-bypass-governance-retention");
 
 /// The error code, in the extensions of the response.
 #[derive(Clone, Debug)]
@@ -78,7 +80,7 @@ impl Completion {
             is_answered: false,
             origin: client.origin,
             call: None,
-            bypasses: parts.headers.contains_key("x-amz-bypass-governance-retention"),
+            bypasses: parts.headers.contains_key(BYPASS_RETENTION),
             access: AccessFacts::of(parts),
             admission: None,
             active: client.pulse.begin(),

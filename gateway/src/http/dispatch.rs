@@ -58,7 +58,8 @@ pub async fn dispatch(
         Operation::IdentityManagement => {
             Box::pin(iam::hash_body(&mut parts, body)).await.map_err(RequestFailure::Refusal)
         }
-        _ => check_form_upload(shared, call, &mut parts, body).await,
+        Operation::PostObject => Box::pin(check_form_upload(shared, call, &mut parts, body)).await,
+        _ => Ok(body),
     };
     let body = match body {
         Ok(body) => body,
@@ -119,7 +120,7 @@ pub async fn dispatch(
         }
         Ok(Outcome::Local(response)) => local_success(shared, call, response, completion).await,
         Ok(Outcome::Proxied(response)) => match call.extension {
-            None => proxied(shared, call, response, completion).await,
+            None => Box::pin(proxied(shared, call, response, completion)).await,
             Some(extension) => {
                 let served = minio::extension::respond(extension, client, call, response, completion);
                 let responded = context::within(context, Box::pin(served)).await;
@@ -249,12 +250,8 @@ async fn check_form_upload(
     parts: &mut Parts,
     body: s3s::Body,
 ) -> Result<s3s::Body, RequestFailure> {
-    if call.operation != Operation::PostObject {
-        return Ok(body);
-    }
     let bucket = guard::bucket(parts, &shared.domains).unwrap_or_default();
-    // Boxed, because only forms need the large future.
-    match Box::pin(shared.forms.admit(call, &bucket, parts, body)).await {
+    match shared.forms.admit(call, &bucket, parts, body).await {
         Ok(body) => Ok(body),
         Err(FormRejection::Refused(refusal)) => Err(RequestFailure::Refusal(refusal)),
         Err(FormRejection::Key(error)) => match error.to_http_response() {

@@ -117,20 +117,27 @@ pub async fn answer(
                 };
                 // A body that no handler has taken must not outlive the handler.
                 drop(call.take_payload());
-                let answer = handled.unwrap_or_else(|refusal| {
+                let mut answer = handled.unwrap_or_else(|refusal| {
                     shared.metrics.refused(refusal.cause);
                     refuse(&refusal, &completion)
                 });
                 admission.delay_refusal(answer.status()).await;
-                host_style::explained(answer, &call.head.headers, &completion).await
+                if host_style::has_symptom(&answer, &completion) {
+                    answer = Box::pin(host_style::explain(answer, &call.head.headers, &completion)).await;
+                }
+                answer
             }
             Err(refusal) => {
                 shared.metrics.refused(refusal.cause);
-                host_style::explained(refuse(&refusal, &completion), &parts.headers, &completion).await
+                let mut answer = refuse(&refusal, &completion);
+                if host_style::has_symptom(&answer, &completion) {
+                    answer = Box::pin(host_style::explain(answer, &parts.headers, &completion)).await;
+                }
+                answer
             }
         };
         match cross_origin {
-            Some(cross_origin) => cross_origin.allow(&shared, answer).await,
+            Some(cross_origin) => Box::pin(cross_origin.allow(&shared, answer)).await,
             None => {
                 minio::defaults::vary_by_origin(&shared, answer.headers_mut());
                 answer

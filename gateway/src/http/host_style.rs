@@ -25,21 +25,8 @@ const SYMPTOMS: [&str; 7] = [
     "NotImplemented",
 ];
 
-/// Names the cause in `response` and in the log, if the host names a bucket and the path does not.
-pub async fn explained(
-    response: Response<ResponseContent>,
-    headers: &HeaderMap,
-    completion: &Completion,
-) -> Response<ResponseContent> {
-    if !has_symptom(&response, completion) {
-        return response;
-    }
-    // Boxed, so that other requests do not carry this large future.
-    Box::pin(explain(response, headers, completion)).await
-}
-
 /// Whether the missing domain could have caused this response.
-fn has_symptom(response: &Response<ResponseContent>, completion: &Completion) -> bool {
+pub fn has_symptom(response: &Response<ResponseContent>, completion: &Completion) -> bool {
     let status = response.status();
     if completion.uri.path() == "/" {
         let is_unsupported = matches!(status, StatusCode::METHOD_NOT_ALLOWED | StatusCode::NOT_IMPLEMENTED);
@@ -52,7 +39,9 @@ fn has_symptom(response: &Response<ResponseContent>, completion: &Completion) ->
     }
 }
 
-async fn explain(
+/// Names the cause in a `response` that [has a symptom](has_symptom) and in the log, if the host names a bucket and the
+/// path does not.
+pub async fn explain(
     mut response: Response<ResponseContent>,
     headers: &HeaderMap,
     completion: &Completion,

@@ -43,7 +43,7 @@ pub async fn request(
         };
     }
     let Some((document, report)) = document else { return Ok(Some(request.map(|()| s3s::Body::empty()))) };
-    let document = call.read_document(xml::plain(call.operation, &document.read(&call.head, report).await?)?);
+    let document = call.read_document(xml::plain(call.operation, &Box::pin(document.read(&call.head, report)).await?)?);
     headers.insert(header::CONTENT_LENGTH, document.len().into());
     Ok(Some(request.map(|()| s3s::Body::from(document.to_owned()))))
 }

@@ -122,8 +122,8 @@ impl S3Service {
         extensions: &Extensions,
     ) -> S3Result<Option<CustomerKey>> {
         let key = CustomerKey::of_headers(algorithm, key, md5)?;
-        let secure = Call::of(extensions).is_some_and(|call| call.origin.secure) || self.config.customer_keys_over_http;
-        if key.is_some() && !secure {
+        let secure = || Call::of(extensions).is_some_and(|call| call.origin.secure);
+        if key.is_some() && !self.config.customer_keys_over_http && !secure() {
             return Err(s3_error!(
                 InvalidRequest,
                 "Requests specifying Server Side Encryption with Customer provided keys must be made over a secure \

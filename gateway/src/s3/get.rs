@@ -119,7 +119,8 @@ macro_rules! add_checksum {
 
 /// Rejects SSE-S3 and SSE-KMS headers on a read, as S3 does.
 fn no_encryption_asked(headers: &HeaderMap) -> S3Result<()> {
-    match headers.contains_key("x-amz-server-side-encryption") {
+    const ENCRYPTION: HeaderName = HeaderName::from_static("x-amz-server-side-encryption");
+    match headers.contains_key(ENCRYPTION) {
         true => {
             Err(s3_error!(InvalidArgument, "x-amz-server-side-encryption header is not supported for this operation."))
         }
@@ -156,8 +157,11 @@ fn overriding(extensions: &http::Extensions, asked: [(HeaderName, Option<&str>);
         headers
             .insert(name, value.map_err(|_| s3_error!(InvalidArgument, "Invalid value for a response-* parameter"))?);
     }
+    if headers.is_empty() {
+        return Ok(headers);
+    }
     match Call::of(extensions).and_then(|call| call.who()) {
-        Some(CallerIdentity::Anonymous) if !headers.is_empty() => Err(s3_error!(
+        Some(CallerIdentity::Anonymous) => Err(s3_error!(
             InvalidRequest,
             "Request specific response headers cannot be used for anonymous GET requests."
         )),
@@ -165,14 +169,13 @@ fn overriding(extensions: &http::Extensions, asked: [(HeaderName, Option<&str>);
     }
 }
 
-fn with_noncurrent_time<T>(mut response: S3Response<T>, noncurrent_ms: Option<u64>) -> S3Response<T> {
+fn add_noncurrent_time(headers: &mut HeaderMap, noncurrent_ms: Option<u64>) {
     if let Some(since) = noncurrent_ms {
-        response.headers.insert(NONCURRENT_SINCE, since.into());
+        headers.insert(NONCURRENT_SINCE, since.into());
     }
-    response
 }
 
-pub async fn object(s3: &S3Service, mut req: S3Request<GetObjectInput>) -> S3Result<S3Response<GetObjectOutput>> {
+pub async fn object(s3: &S3Service, req: &mut S3Request<GetObjectInput>) -> S3Result<S3Response<GetObjectOutput>> {
     no_encryption_asked(&req.headers)?;
     let customer = customer!(s3, req)?;
     let overrides = overrides!(req)?;
@@ -209,10 +212,12 @@ pub async fn object(s3: &S3Service, mut req: S3Request<GetObjectInput>) -> S3Res
     };
     let body = ObjectBody { bytes, left: got.range.1 };
     output.body = Some(StreamingBlob::from(s3s::Body::http_body_unsync(body)));
-    Ok(with_noncurrent_time(read(output, got.seen), got.object.detail.noncurrent_ms))
+    let mut response = read(output, got.seen);
+    add_noncurrent_time(&mut response.headers, got.object.detail.noncurrent_ms);
+    Ok(response)
 }
 
-pub async fn head(s3: &S3Service, mut req: S3Request<HeadObjectInput>) -> S3Result<S3Response<HeadObjectOutput>> {
+pub async fn head(s3: &S3Service, req: &mut S3Request<HeadObjectInput>) -> S3Result<S3Response<HeadObjectOutput>> {
     no_encryption_asked(&req.headers)?;
     let customer = customer!(s3, req)?;
     let overrides = overrides!(req)?;
@@ -244,7 +249,8 @@ pub async fn head(s3: &S3Service, mut req: S3Request<HeadObjectInput>) -> S3Resu
     add_checksum!(output, &got.object, range, input.checksum_mode);
     encryption_headers!(output, got.object.detail.seal.as_ref(), customer.as_ref());
     let partial = output.content_range.is_some();
-    let mut response = with_noncurrent_time(read(output, got.seen), got.object.detail.noncurrent_ms);
+    let mut response = read(output, got.seen);
+    add_noncurrent_time(&mut response.headers, got.object.detail.noncurrent_ms);
     if partial {
         response.extensions.insert(ResponseStatus(StatusCode::PARTIAL_CONTENT));
     }

@@ -295,7 +295,7 @@ impl S3Service {
         let parties = AclOwners { owner, bucket: &bucket.owner, object: true };
         let Some(list) = said.list(&parties)? else { return Ok((owner.to_owned(), None)) };
         allowed(bucket, &list)?;
-        let list = self.resolve(list, &parties).await?;
+        let list = Box::pin(self.resolve(list, &parties)).await?;
         Ok((owner.to_owned(), Some(list).filter(|list| *list != Acl::private(owner))))
     }
 }

@@ -108,7 +108,7 @@ pub async fn object(s3: &S3Service, mut req: S3Request<PostObjectInput>) -> S3Re
             if let Some(len) = req.input.content_length.as_mut().filter(|_| is_large) {
                 *len += (BYTES_MAX as i64 - *len).clamp(0, LargeFormFile::OPTIONAL_END as i64);
             }
-            put::object(s3, req.map_input(put_input)).await?
+            put::object(s3, &mut req.map_input(put_input)).await?
         }
     };
     let mut headers = put.headers;

@@ -24,7 +24,7 @@ use crate::call::Call;
 #[derive(Clone, Copy)]
 pub struct MayBeShorter;
 
-pub async fn object(s3: &S3Service, mut req: S3Request<PutObjectInput>) -> S3Result<S3Response<PutObjectOutput>> {
+pub async fn object(s3: &S3Service, req: &mut S3Request<PutObjectInput>) -> S3Result<S3Response<PutObjectOutput>> {
     let input = &mut req.input;
     let modes = modes(&req.headers)?;
     let key = key(std::mem::take(&mut input.key))?;

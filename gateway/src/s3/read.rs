@@ -104,23 +104,13 @@ impl S3Service {
         // Only a conditional read can be answered with 304.
         let unmodified = (get.condition != ReadCondition::default()).then(record);
         let ranged = matches!(get.range, RangeSpec::FromTo { .. } | RangeSpec::From(_) | RangeSpec::Suffix(_));
-        let part_of = IfRange::of(headers).filter(|_| ranged);
+        let part_of = if ranged { IfRange::of(headers) } else { None };
         let (range, got) = match part_of {
             None => (get.range, self.stores.local.get(bucket, modes, get).await),
             Some(part_of) => {
-                let object = self.router.get(bucket, modes, record()).await?.object;
-                let whole = GetObject { range: RangeSpec::All, ..get.clone() };
-                let this = GetObject { seq: Some(object.summary.seq), ..get };
-                match part_of.is(&object.summary) {
-                    true => match self.stores.local.get(bucket, modes, this.clone()).await {
-                        // The object was replaced between the two reads.
-                        Err(RouteError::Absent(_) | RouteError::NotRead(NotRead::NoSuchKey)) => {
-                            (whole.range, self.stores.local.get(bucket, modes, whole).await)
-                        }
-                        got => (this.range, got),
-                    },
-                    false => (whole.range, self.stores.local.get(bucket, modes, whole).await),
-                }
+                let summary = Box::pin(self.router.get(bucket, modes, record())).await?.object.summary;
+                let matching = part_of.is(&summary).then_some(summary.seq);
+                Box::pin(self.read_if_range(bucket, modes, get, matching)).await
             }
         };
         match got {
@@ -133,9 +123,7 @@ impl S3Service {
                 {
                     let same = GetObject { seq: Some(summary.seq), ..record };
                     // If the object was replaced in the meantime, the caching headers are omitted.
-                    unread.caches = self
-                        .router
-                        .get(bucket, modes, same)
+                    unread.caches = Box::pin(self.router.get(bucket, modes, same))
                         .await
                         .map(|got| Box::new(got.object.detail.headers))
                         .unwrap_or_default();
@@ -143,6 +131,26 @@ impl S3Service {
                 Err(unread)
             }
         }
+    }
+
+    /// Reads the range from the write that matched `If-Range`, or else the whole object.
+    async fn read_if_range(
+        &self,
+        bucket: &Arc<Bucket>,
+        modes: RequestModes,
+        get: GetObject,
+        matching: Option<Seq>,
+    ) -> (RangeSpec, Result<FetchedObject, RouteError>) {
+        if matching.is_some() {
+            let this = GetObject { seq: matching, ..get.clone() };
+            match self.stores.local.get(bucket, modes, this).await {
+                // The object was replaced between the two reads.
+                Err(RouteError::Absent(_) | RouteError::NotRead(NotRead::NoSuchKey)) => {}
+                got => return (get.range, got),
+            }
+        }
+        let whole = GetObject { range: RangeSpec::All, ..get };
+        (RangeSpec::All, self.stores.local.get(bucket, modes, whole).await)
     }
 
     /// Reads only an object's metadata.

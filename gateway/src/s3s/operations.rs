@@ -22,7 +22,8 @@ use crate::s3::{
 ///
 /// A request for a remote bucket is sent there. Otherwise `= FUNCTION` handles it, or `! WHAT` reports a configuration
 /// that never exists. Operations without a line answer 501 `NotImplemented`. A trailing name selects the
-/// [`RoutedInput`] that dispatching gets.
+/// [`RoutedInput`] that dispatching gets. `& FUNCTION` is like `=`, but lends the request, which saves frequent
+/// operations from copying it.
 macro_rules! operations {
     ($( $name:ident ($input:ident) -> $output:ident $how:tt $what:path $(, $routed:ident)? ; )*) => {
         #[async_trait::async_trait]
@@ -68,6 +69,7 @@ macro_rules! operations {
     (@ input $req:ident Version) => { RoutedInput::Version(&mut $req.input.version_id) };
     (@ input $req:ident $routed:ident) => { RoutedInput::$routed(&mut $req.input) };
     (@ = $s3:ident $req:ident $what:path) => { $what($s3, $req) };
+    (@ & $s3:ident $req:ident $what:path) => { $what($s3, &mut $req) };
     (@ ! $s3:ident $req:ident $what:path) => {
         absent($s3, &$req.input.bucket, $req.input.expected_bucket_owner.as_deref(), $what)
     };
@@ -83,10 +85,10 @@ operations! {
     put_bucket_tagging(PutBucketTaggingInput) -> PutBucketTaggingOutput = bucket::put_tagging;
     delete_bucket_tagging(DeleteBucketTaggingInput) -> DeleteBucketTaggingOutput = bucket::delete_tagging;
 
-    put_object(PutObjectInput) -> PutObjectOutput = put::object, Put;
+    put_object(PutObjectInput) -> PutObjectOutput & put::object, Put;
     post_object(PostObjectInput) -> PostObjectOutput = post::object;
-    get_object(GetObjectInput) -> GetObjectOutput = get::object, Version;
-    head_object(HeadObjectInput) -> HeadObjectOutput = get::head, Version;
+    get_object(GetObjectInput) -> GetObjectOutput & get::object, Version;
+    head_object(HeadObjectInput) -> HeadObjectOutput & get::head, Version;
     get_object_tagging(GetObjectTaggingInput) -> GetObjectTaggingOutput = tagging::get, Version;
     put_object_tagging(PutObjectTaggingInput) -> PutObjectTaggingOutput = tagging::put, Version;
     delete_object_tagging(DeleteObjectTaggingInput) -> DeleteObjectTaggingOutput = tagging::delete, Version;

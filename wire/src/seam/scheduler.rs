@@ -101,8 +101,9 @@ impl TaskSlot {
 }
 
 thread_local! {
-    /// The state of the task that this thread is polling, if that task is scheduled here.
-    static CURRENT_SLOT: Cell<Option<TaskSlot>> = const { Cell::new(None) };
+    /// The state of the task that this thread is polling, if that task is scheduled here. It is boxed because
+    /// every access moves it.
+    static CURRENT_SLOT: Cell<Option<Box<TaskSlot>>> = const { Cell::new(None) };
 }
 
 impl Scheduler {
@@ -133,7 +134,7 @@ impl Scheduler {
     }
 
     fn taking<F>(&self, task: F, heavy: bool) -> ScheduledTask<F> {
-        let place = self.permits.clone().map(|permits| TaskSlot::new(PollSemaphore::new(permits), heavy));
+        let place = self.permits.clone().map(|permits| Box::new(TaskSlot::new(PollSemaphore::new(permits), heavy)));
         ScheduledTask { task, place, repoll: Repoll::new() }
     }
 }
@@ -173,7 +174,7 @@ pub fn end_light_turn() {
 /// `None` if the current task is not wrapped.
 fn with_slot<T>(access: impl FnOnce(&mut TaskSlot) -> T) -> Option<T> {
     let mut slot = CURRENT_SLOT.take();
-    let result = slot.as_mut().map(access);
+    let result = slot.as_deref_mut().map(access);
     CURRENT_SLOT.set(slot);
     result
 }
@@ -196,7 +197,7 @@ pub fn beside<F>(task: F) -> ScheduledTask<F> {
         light_turns: slot.light_turns.clone(),
         ..TaskSlot::new(slot.turns.clone(), true)
     });
-    ScheduledTask { task, place: shared, repoll: Repoll::new() }
+    ScheduledTask { task, place: shared.map(Box::new), repoll: Repoll::new() }
 }
 
 pin_project! {
@@ -204,7 +205,7 @@ pin_project! {
     pub struct ScheduledTask<F> {
         #[pin]
         task: F,
-        place: Option<TaskSlot>,
+        place: Option<Box<TaskSlot>>,
         repoll: Repoll,
     }
 }
@@ -229,8 +230,8 @@ impl<F: Future> Future for ScheduledTask<F> {
 
 /// Restores the thread-local state after a poll, even if the task panics, because the thread polls another task next.
 struct PollGuard<'a> {
-    own: &'a mut Option<TaskSlot>,
-    around: Option<TaskSlot>,
+    own: &'a mut Option<Box<TaskSlot>>,
+    around: Option<Box<TaskSlot>>,
 }
 
 impl Drop for PollGuard<'_> {

@@ -5,11 +5,14 @@ use std::time::Duration;
 
 use holdfast_gateway_protocol::query;
 use http::request::Parts;
-use http::{HeaderValue, Request, Response, header};
+use http::{HeaderName, HeaderValue, Request, Response, header};
 
 use super::Completion;
 use crate::call::{Call, CallerIdentity, ObjectName};
 use crate::guard::{self, head};
+
+const VERSION: HeaderName = HeaderName::from_static("x-amz-version-id");
+const SOURCE_VERSION: HeaderName = HeaderName::from_static("x-amz-copy-source-version-id");
 
 /// What the line needs of the request's and the response's head. Most requests are not logged, so it is parsed later.
 #[derive(Default)]
@@ -30,8 +33,8 @@ impl AccessFacts {
 
     pub fn answered<B>(&mut self, response: &mut Response<B>) {
         self.caller = response.extensions_mut().remove();
-        self.version = response.headers().get("x-amz-version-id").cloned();
-        self.source_version = response.headers().get("x-amz-copy-source-version-id").cloned();
+        self.version = response.headers().get(VERSION).cloned();
+        self.source_version = response.headers().get(SOURCE_VERSION).cloned();
     }
 }
 

@@ -56,7 +56,7 @@ fn every_operation_is_documented_as_it_is() {
         let actual = match line {
             None if operation.is_extension() || *operation == Operation::Replicate => OperationSupport::Served,
             None => OperationSupport::Refused,
-            Some((_, "=", what)) if !what.starts_with("stubs") && !what.starts_with("unconfigured") => {
+            Some((_, "=" | "&", what)) if !what.starts_with("stubs") && !what.starts_with("unconfigured") => {
                 OperationSupport::Served
             }
             Some(_) => OperationSupport::Stub,

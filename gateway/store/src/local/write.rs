@@ -157,7 +157,7 @@ impl LocalStore {
             };
         }
         let stored = |plain: u64| if encryption.is_some() { stored_len(plain) } else { plain };
-        let uploaded = self.router.upload(bucket, key, Body { len: plain.map(stored), stream }).await;
+        let uploaded = Box::pin(self.router.upload(bucket, key, Body { len: plain.map(stored), stream })).await;
         match (uploaded, verification.take()) {
             (Ok(UploadedBlob { id, name_by }), Some(Ok(received))) => Ok(IngestedBody {
                 body: NewBody::Blob { id, len: stored(received.len) },
@@ -196,7 +196,7 @@ impl LocalStore {
     ) -> BoxFuture<'a, Result<WriteResult, RouteError>> {
         Box::pin(async move {
             let Some((id, by)) = blob else { return self.router.write_as(once, bucket, key, modes, write).await };
-            let written = self.router.write_as_by((once, by), bucket, key, modes, write).await;
+            let written = Box::pin(self.router.write_as_by((once, by), bucket, key, modes, write)).await;
             let is_unused = match &written {
                 Ok(written) => written.unused_blob,
                 Err(error) => !matches!(error, RouteError::Unknown(_)),
