@@ -77,6 +77,10 @@ impl Index {
         self.0.purges.uncounted.fetch_add(objects.len() as u64, Ordering::Relaxed);
         objects.retain(|object| self.is_recent(object.since_ms, now_ms));
 
+        // Only the newest object of a key can be noted, and a busy key may have a thousand in one purge.
+        objects.sort_by(|a, b| (a.bucket, &a.key, b.seq).cmp(&(b.bucket, &b.key, a.seq)));
+        objects.dedup_by(|older, newest| older.bucket == newest.bucket && older.key == newest.key);
+
         let mut early = PurgeNotes::new();
         let mut overdue = PurgeNotes::new();
         for PurgedObject { bucket, key, seq, since_ms } in objects {
