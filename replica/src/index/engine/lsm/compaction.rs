@@ -128,7 +128,7 @@ impl Compactor {
         if bytes > 0 {
             // A compaction sees only tombstones that have been flushed.
             let _writer = shared.writer.lock();
-            shared.tree.rotate_memtable();
+            shared.rotate_buffer();
         }
         self.common.state.lock().reclaim.add(bytes, &shared.tree);
         self.common.changed.notify_all();
@@ -228,7 +228,9 @@ impl CompactorShared {
             shared.visible.store(shared.numbers.next() + 1, Ordering::Release);
         }
         let path = &shared.tree.tree_config().path;
-        shared.tree.get_version_history_lock().maintenance(path, shared.watermark())
+        shared.tree.get_version_history_lock().maintenance(path, shared.watermark())?;
+        shared.free_flushed_buffers();
+        Ok(())
     }
 
     /// Runs one compaction step, if one is due.
@@ -250,7 +252,7 @@ impl CompactorShared {
         {
             let _writer = self.shared.writer.lock();
             self.shared.removed.store(0, Ordering::Relaxed);
-            self.shared.tree.rotate_memtable();
+            self.shared.rotate_buffer();
         }
         self.state.lock().reclaim.begin();
         self.changed.notify_all();

@@ -30,8 +30,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use bytes::Bytes;
 use lsm_tree::config::CompressionPolicy;
 use lsm_tree::{
-    AbstractTree, AnyTree, Cache, CompressionType, Config, InternalValue, KvSeparationOptions, SequenceNumberCounter,
-    ValueType,
+    AbstractTree, AnyTree, Cache, CompressionType, Config, InternalValue, KvSeparationOptions, Memtable,
+    SequenceNumberCounter, ValueType,
 };
 use parking_lot::Mutex;
 
@@ -86,6 +86,9 @@ struct LsmShared {
     buffered: AtomicU64,
     /// Held while a batch is inserted and while buffers are rotated.
     writer: Mutex<()>,
+    /// The buffers that have been rotated out. Freeing one takes tens of milliseconds, and without these references the
+    /// library would do that under the lock that every read needs.
+    sealed: Mutex<Vec<Arc<Memtable>>>,
     pins: Arc<ViewPins>,
     gaps: Gaps,
     seeks: SeekCache,
@@ -106,6 +109,18 @@ impl LsmShared {
     /// No current or future view can see a superseded row version that is older than this number.
     fn watermark(&self) -> u64 {
         self.pins.lowest(|| self.visible.load(Ordering::Acquire)).saturating_sub(1)
+    }
+
+    /// Seals the active buffer for the next flush. The caller must hold `writer`.
+    fn rotate_buffer(&self) {
+        let buffer = self.tree.rotate_memtable();
+        self.sealed.lock().extend(buffer);
+    }
+
+    /// Frees the sealed buffers that the tree no longer holds.
+    fn free_flushed_buffers(&self) {
+        let unused: Vec<_> = self.sealed.lock().extract_if(.., |buffer| Arc::strong_count(buffer) == 1).collect();
+        drop(unused);
     }
 }
 
@@ -163,6 +178,7 @@ impl Lsm {
             visible,
             buffered: AtomicU64::new(0),
             writer: Mutex::default(),
+            sealed: Mutex::default(),
             pins: Arc::new(ViewPins::default()),
             closing: AtomicBool::new(false),
             reclaiming: AtomicBool::new(false),
@@ -248,7 +264,7 @@ impl Engine for Lsm {
             if durability == Durability::Buffered && buffer.size() <= self.buffer_bytes {
                 return Ok(());
             }
-            shared.tree.rotate_memtable();
+            shared.rotate_buffer();
         }
         self.upkeep.wait(match durability {
             Durability::Buffered => WriteStall::Room,
@@ -259,7 +275,7 @@ impl Engine for Lsm {
     fn finish(&self) -> Result<(), EngineError> {
         {
             let _writer = self.shared.writer.lock();
-            self.shared.tree.rotate_memtable();
+            self.shared.rotate_buffer();
         }
         self.upkeep.wait(WriteStall::End)
     }

@@ -28,6 +28,21 @@ fn write_buffers_stay_bounded_however_fast_the_writer() {
 }
 
 #[test]
+fn only_the_background_threads_free_a_buffer() {
+    let directory = tempfile::tempdir().unwrap();
+    let engine = small(directory.path());
+    let flush = |key| engine.write(vec![put(KeySpace::Records, key, vec![7])], Durability::Synced).unwrap();
+    let freed = Arc::downgrade(&engine.shared.tree.active_memtable());
+    flush(1);
+    let in_use = engine.shared.tree.active_memtable();
+    (2..5).for_each(flush);
+    engine.upkeep.stop();
+
+    assert_eq!(freed.strong_count(), 0);
+    assert_eq!(Arc::strong_count(&in_use), 2, "the engine keeps a reference until it is the last");
+}
+
+#[test]
 fn nothing_counts_as_synced_before_the_names_of_its_files_are() {
     let directory = tempfile::tempdir().unwrap();
     let engine = small(directory.path());
