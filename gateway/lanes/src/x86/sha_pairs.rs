@@ -3,8 +3,6 @@
 //! The instruction for two rounds needs the result of the one before, and most processors can start another meanwhile.
 //! The 16 registers that these instructions can use have no room for a third stream.
 
-#![expect(clippy::needless_range_loop, reason = "the loops index several arrays, and must unroll")]
-
 use std::arch::x86_64::{
     __m128i, _mm_add_epi32, _mm_alignr_epi8, _mm_set_epi64x, _mm_sha256msg1_epu32, _mm_sha256msg2_epu32,
     _mm_sha256rnds2_epu32, _mm_shuffle_epi8, _mm_shuffle_epi32,
