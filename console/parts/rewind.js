@@ -11,7 +11,8 @@ import { confirm, note, trouble } from "./dialog.js";
 /** A page of the server's report, or the sum of several.
  * @typedef {{restored: number, replaced: number, deleted: number, failed: number, keys: Change[], undo_to: string, progress: number, next: string | null}} Report */
 
-const ACTIONS = { restore: "Restore", replace: "Replace", delete: "Delete" };
+/** In the order in which they are listed. */
+const ACTIONS = { delete: "Delete", replace: "Replace", restore: "Restore" };
 /** The number of keys that a list shows. */
 const SHOWN = 100;
 
@@ -109,8 +110,7 @@ async function readPages(place, doing, request, stopped) {
       replace(place, el("label", {}, `${doing}: ${several(changed(total), "object")} so far`, el("progress", { max: 1, value: total.progress })));
       const page = await request(total.next ?? undefined);
       for (const kind of /** @type {const} */ (["restored", "replaced", "deleted", "failed"])) total[kind] += page[kind];
-      const failedFirst = (/** @type {Change} */ a, /** @type {Change} */ b) => Number(!a.error) - Number(!b.error) || (a.key < b.key ? -1 : 1);
-      total.keys = [...total.keys, ...page.keys].sort(failedFirst).slice(0, SHOWN);
+      total.keys = [...total.keys, ...page.keys].sort((a, b) => rank(a) - rank(b) || (a.key < b.key ? -1 : 1)).slice(0, SHOWN);
       total.undo_to ||= page.undo_to;
       total.progress = page.progress;
       total.next = page.next;
@@ -121,6 +121,7 @@ async function readPages(place, doing, request, stopped) {
   }
 }
 
+const rank = (/** @type {Change} */ { action, error }) => error ? -1 : Object.keys(ACTIONS).indexOf(action);
 const changed = (/** @type {Report} */ { restored, replaced, deleted }) => restored + replaced + deleted;
 const counts = (/** @type {Report} */ { restored, replaced, deleted }) => `${count(restored)} restored, ${count(replaced)} replaced, ${count(deleted)} deleted`;
 
@@ -159,7 +160,11 @@ function keyTable(keys, all) {
     el("td", {}, el("span", { class: `badge ${error || action === "delete" ? "bad" : action === "replace" ? "care" : ""}` }, error ? "Fails" : ACTIONS[action])),
     el("td", { class: "minor number" }, size(bytes)));
   const table = el("table", { class: "changes" }, el("thead", {}, el("tr", {}, column("Key"), column("Change"), column("Size", "minor number"))), el("tbody", {}, keys.map(row)));
-  return [el("div", { class: "scrolls", tabindex: "0", role: "group", "aria-label": "Keys" }, table),
+  const list = el("div", { class: "scrolls", tabindex: "0", role: "group", "aria-label": "Keys" }, table);
+  // Many systems hide their scrollbars.
+  const more = el("p", { class: "hint", hidden: true }, `Scroll the list to see all ${several(keys.length, "row")}.`);
+  new ResizeObserver(() => { more.hidden = list.scrollHeight <= list.clientHeight; }).observe(list);
+  return [list, more,
     all > keys.length && hint(`Showing ${count(keys.length)} of ${count(all)}. The command holdfast rewind lists all.`)];
 }
 

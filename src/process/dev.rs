@@ -217,6 +217,10 @@ pub fn greeting(config: &Config, nodes: usize, took: std::time::Duration, home: 
             "aws configure set default.s3.signature_version s3v4".to_owned()
         }
     };
+    let admin_export = match home {
+        DataLocation::Machine if !status.is_empty() => format!("  export HOLDFAST_ADMIN={admin}\n"),
+        DataLocation::Machine | DataLocation::Volume | DataLocation::Container => String::new(),
+    };
     let fate = match home {
         DataLocation::Machine | DataLocation::Volume => "Press Ctrl-C to stop. The data is kept.".to_owned(),
         DataLocation::Container => format!(
@@ -232,6 +236,7 @@ pub fn greeting(config: &Config, nodes: usize, took: std::time::Duration, home: 
          \x20 export AWS_ENDPOINT_URL={s3} AWS_REGION={region} AWS_DEFAULT_REGION={region}\n\
          \x20 export AWS_ACCESS_KEY_ID={access} AWS_SECRET_ACCESS_KEY={secret}\n\
          \x20 {settings}\n\
+         {admin_export}\
          \x20 aws s3 mb s3://demo\n\
          \x20 echo hello | aws s3 cp - s3://demo/hello\n\
          \x20 aws s3 ls s3://demo/\n\
@@ -302,12 +307,18 @@ mod tests {
         for told in [&plan.config.s3_listen, &root.access, root.secret.reveal(), "0.34 s", "1 node,", "data is kept"] {
             assert!(text.contains(told), "{told}: {text}");
         }
+        let export = format!("\n  export HOLDFAST_ADMIN=http://{}\n  aws s3 mb", plan.config.admin_listen);
+        assert!(text.contains(&export), "{text}");
         let config = Config { s3_listen: "[::]:9000".to_owned(), ..plan.config };
         let text = greeting(&config, 1, took, DataLocation::Container);
         let console = peers::port(&config.console.listen).unwrap();
         let publish = format!("-p {console}:{console}");
         let told = ["AWS_ENDPOINT_URL=http://127.0.0.1:9000 ", "deleted with the container", "docker exec", &publish];
         assert!(told.into_iter().all(|told| text.contains(told)) && !text.contains("metrics"), "{text}");
+        assert!(!text.contains("HOLDFAST_ADMIN"), "{text}");
+
+        let config = Config { admin_listen: "127.0.0.1:9001".to_owned(), ..config };
+        assert!(!greeting(&config, 1, took, DataLocation::Machine).contains("HOLDFAST_ADMIN"));
     }
 
     #[tokio::test]

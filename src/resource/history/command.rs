@@ -5,15 +5,16 @@ use std::process::ExitCode;
 use clap::Args;
 use holdfast_wire::history::DAYS_MAX;
 use http::Method;
+use serde_json::Value;
 
 use super::HistorySpec;
-use super::rewind::{RewindCounts, RewindReport, RewindRequest};
+use super::rewind::{RewindAction, RewindCounts, RewindReport, RewindRequest, RewoundKey};
 use crate::admin::client::ClientError;
 use crate::command::api::{ApiArgs, ApiConnection, encode};
 use crate::command::pages::PagePrinter;
 use crate::command::print::Stream::Stderr;
 use crate::command::progress::ReportThrottle;
-use crate::command::{CommandResult, Program, Run, examples, failed};
+use crate::command::{CommandResult, Program, Run, examples, failed, output};
 use crate::text::timestamp::{self, InvalidPastTime};
 
 /// The arguments of `holdfast bucket history`.
@@ -38,13 +39,18 @@ impl HistoryArgs {
         let spec = HistorySpec { days: self.days.unwrap_or(0) };
 
         if self.shorten || self.off {
-            api.submit(Method::POST, &format!("{path}/shorten"), &spec).await
+            let history: Value = api.client.request(&format!("{path}/shorten"), &spec).await?;
+            api.output.print(&history, history_text)
         } else if self.days.is_some() {
             api.submit(Method::PUT, &path, &spec).await
         } else {
-            api.show(Method::GET, &path).await
+            api.show_as(&path, history_text).await
         }
     }
+}
+
+fn history_text(history: &Value) -> String {
+    if history["days"].is_null() { "The history is off.\n".to_owned() } else { output::plain(history) }
 }
 
 /// Return a bucket or prefix to an earlier time (point-in-time recovery)
@@ -108,6 +114,7 @@ impl RewindRun {
         let mut throttle = ReportThrottle::default();
         let interruption = loop {
             counts.add(page.counts);
+            sort_keys(&mut page.keys);
             printer.print(&page.keys)?;
             self.request.cursor = page.next;
             if self.request.cursor.is_none() {
@@ -153,6 +160,8 @@ impl RewindRun {
 
         match counts.failed {
             0 => Ok(ExitCode::SUCCESS),
+            1 if self.apply => Err(failed("1 key was not rewound; it is listed above")),
+            1 => Err(failed("1 key cannot be rewound; it is listed above with an error")),
             count if self.apply => Err(failed(format!("{count} keys were not rewound; they are listed above"))),
             count => Err(failed(format!("{count} keys cannot be rewound; they are listed above with an error"))),
         }
@@ -172,8 +181,19 @@ impl RewindRun {
     }
 }
 
+/// Puts deletes first, then replacements, then restores, each in the order of their keys.
+fn sort_keys(keys: &mut [RewoundKey]) {
+    let rank = |action: RewindAction| match action {
+        RewindAction::Delete => 0_u8,
+        RewindAction::Replace => 1,
+        RewindAction::Restore => 2,
+    };
+    keys.sort_unstable_by(|a, b| (rank(a.action), &a.key).cmp(&(rank(b.action), &b.key)));
+}
+
 fn summary(RewindCounts { restored, replaced, deleted, .. }: RewindCounts) -> String {
-    format!("{restored} keys restored, {replaced} replaced and {deleted} deleted")
+    let noun = if restored == 1 { "key" } else { "keys" };
+    format!("{restored} {noun} restored, {replaced} replaced and {deleted} deleted")
 }
 
 #[cfg(test)]
@@ -190,6 +210,32 @@ mod tests {
             r"holdfast rewind photos --to T --prefix='it'\''s/' --keep-new --apply"
         );
         assert_eq!(run.command_line("U", false), r"holdfast rewind photos --to U --prefix='it'\''s/' --apply");
+    }
+
+    #[test]
+    fn a_page_lists_deletes_then_replacements_then_restores() {
+        let mut keys = [
+            ("a", RewindAction::Restore),
+            ("d", RewindAction::Delete),
+            ("b", RewindAction::Replace),
+            ("c", RewindAction::Delete),
+        ]
+        .map(|(key, action)| RewoundKey { key: key.to_owned(), action, bytes: 0, error: None });
+
+        sort_keys(&mut keys);
+        assert_eq!(keys.map(|listed| listed.key), ["c", "d", "b", "a"]);
+    }
+
+    #[test]
+    fn one_key_is_singular() {
+        let counts = RewindCounts { restored: 1, ..RewindCounts::default() };
+        assert_eq!(summary(counts), "1 key restored, 0 replaced and 0 deleted");
+    }
+
+    #[test]
+    fn a_history_without_days_is_reported_as_off() {
+        assert_eq!(history_text(&serde_json::json!({ "days": null })), "The history is off.\n");
+        assert_eq!(history_text(&serde_json::json!({ "days": 7 })), "days  7\n");
     }
 
     #[test]

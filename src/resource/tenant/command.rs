@@ -6,7 +6,8 @@ use serde_json::Value;
 
 use super::LimitsSpec;
 use crate::command::api::{ApiArgs, encode};
-use crate::command::{CommandResult, Program, Run, examples};
+use crate::command::print::Stream::Stderr;
+use crate::command::{CommandResult, Program, Run, examples, failed, output};
 
 /// Limit the requests, bandwidth, buckets and stored bytes of tenants
 #[derive(Debug, Args)]
@@ -57,7 +58,14 @@ impl Run for TenantCommand {
                     buckets: buckets.map(Value::String),
                     bytes: bytes.map(Value::String),
                 };
-                api.submit(Method::PUT, &format!("/v1/tenants/{}/limits", encode(&name)), &request).await
+                let path = format!("/v1/tenants/{}/limits", encode(&name));
+                let body = serde_json::to_vec(&request).map_err(failed)?;
+                let mut tenant = api.client.raw(Method::PUT, &path, body).await?;
+
+                if let Some(Value::String(warning)) = tenant.as_object_mut().and_then(|it| it.remove("warning")) {
+                    Stderr.line(format!("warning: {warning}"));
+                }
+                api.output.print(&tenant, output::plain)
             }
         })
     }

@@ -7,7 +7,7 @@ pub mod usage;
 use std::collections::BTreeMap;
 
 use holdfast_wire::identity::{
-    ANONYMOUS_TENANT, Identities, IdentityChange, NAMESPACE_PREFIX, RecordName, TenantLimits,
+    ANONYMOUS_TENANT, EntityKind, Identities, IdentityChange, NAMESPACE_PREFIX, RecordName, TenantLimits,
 };
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -48,6 +48,9 @@ pub struct TenantView {
     pub buckets: Option<u64>,
     /// Stored bytes.
     pub bytes: Option<u64>,
+    /// Present after an update if the limits apply to nobody yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
 }
 
 /// The tenants that have limits or assigned members.
@@ -61,12 +64,25 @@ pub fn list(now: &Identities) -> Vec<TenantView> {
 
 pub fn view(now: &Identities, name: &str) -> TenantView {
     let members = now.tenant_members().filter(|(_, tenant)| *tenant == name).map(|(member, _)| member.to_owned());
-    with_members(now, name, members.collect())
+    let mut tenant = with_members(now, name, members.collect());
+    if tenant.members.is_empty() && !has_implicit_members(now, name) {
+        tenant.warning = Some(format!("the tenant {name:?} has no members, so its limits apply to nobody yet"));
+    }
+    tenant
+}
+
+/// Whether callers can belong to this tenant without being assigned to it.
+fn has_implicit_members(now: &Identities, name: &str) -> bool {
+    let exists = match name.strip_prefix("role/") {
+        Some(role) => now.has(EntityKind::Role, role),
+        None => now.has(EntityKind::User, name),
+    };
+    name == ANONYMOUS_TENANT || name.starts_with(NAMESPACE_PREFIX) || (exists && now.tenant_of(name) == name)
 }
 
 fn with_members(now: &Identities, name: &str, members: Vec<String>) -> TenantView {
     let TenantLimits { requests, bandwidth, buckets, bytes } = now.tenant_limits(name);
-    TenantView { name: name.to_owned(), members, requests, bandwidth, buckets, bytes }
+    TenantView { name: name.to_owned(), members, requests, bandwidth, buckets, bytes, warning: None }
 }
 
 /// The tenant to which a user or `role/NAME` is assigned.
@@ -86,6 +102,9 @@ pub fn assign(now: &Identities, member: &str, requested: Option<&str>) -> Result
 /// The change that updates the limits of a tenant, which need not have members yet.
 pub fn limit(now: &Identities, name: &str, spec: &LimitsSpec) -> Result<Option<IdentityChange>, AdminError> {
     if name != ANONYMOUS_TENANT {
+        if name.starts_with("system/") {
+            return Err(AdminError::invalid(format!("system tenants cannot be limited, except {ANONYMOUS_TENANT}")));
+        }
         check_name(name)?;
     }
 
@@ -125,7 +144,7 @@ fn check_name(tenant: &str) -> Result<(), AdminError> {
 
 #[cfg(test)]
 mod tests {
-    use holdfast_wire::identity::{EntityKind, ROOT_TENANT};
+    use holdfast_wire::identity::ROOT_TENANT;
     use serde_json::json;
 
     use super::*;
@@ -164,6 +183,24 @@ mod tests {
             assert!(limited(&now, name, spec.clone()).is_err(), "{name}: {spec}");
         }
         assert!(assign(&now, "ann", Some(ANONYMOUS_TENANT)).is_err());
+    }
+
+    #[test]
+    fn a_system_tenant_is_refused_with_the_reason() {
+        let refusal = limited(&Identities::default(), ROOT_TENANT, json!({ "requests": 1 })).err().unwrap();
+        assert!(refusal.to_string().contains("system tenants cannot be limited"), "{refusal}");
+    }
+
+    #[test]
+    fn only_a_tenant_without_members_has_a_warning() {
+        let none = Identities::default();
+        let now = none.change(assign(&none, "ann", Some("shop")).unwrap().into_iter().collect()).unwrap();
+        let now = limited(&now, "shpo", json!({ "requests": 1 })).unwrap();
+
+        assert!(view(&now, "shpo").warning.is_some());
+        for name in ["shop", "namespace/shop", ANONYMOUS_TENANT] {
+            assert_eq!(view(&now, name).warning, None, "{name}");
+        }
     }
 
     #[test]
