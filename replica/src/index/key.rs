@@ -154,7 +154,8 @@ pub fn version(bucket: BucketId, key: &[u8], seq: Seq) -> Suffix {
 }
 
 fn newest_first(table: Table, bucket: BucketId, key: &[u8], seq: Seq) -> Suffix {
-    let (group, index) = ((!seq.group.0).to_be_bytes(), (!seq.index).to_be_bytes());
+    let group = (!seq.group.0).to_be_bytes();
+    let index = (!seq.index).to_be_bytes();
     suffix(table, &[&bucket.0.to_be_bytes(), &escape(key), &[0, 0], &group, &index])
 }
 
@@ -253,7 +254,8 @@ fn at_time(table: Table, time_ms: u64, bucket: BucketId, what: &ExpiryKind) -> S
 }
 
 fn version_at(table: Table, time_ms: u64, bucket: BucketId, key: &[u8], seq: Seq) -> Suffix {
-    let (group, index) = (seq.group.0.to_be_bytes(), seq.index.to_be_bytes());
+    let group = seq.group.0.to_be_bytes();
+    let index = seq.index.to_be_bytes();
     suffix(table, &[&time_ms.to_be_bytes(), &bucket.0.to_be_bytes(), &[0], &escape(key), &[0, 0], &group, &index])
 }
 

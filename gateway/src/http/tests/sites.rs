@@ -393,12 +393,14 @@ async fn the_root_group_decides_on_a_bucket_that_an_abridged_list_of_holds_lacks
     let source: Arc<dyn IdentitySource> = Arc::new(Crowded(east.router.clone()));
     let keyring = Keyring::new(east.parts.keyring.root().clone(), &east.secret, Seams::real().clock, Some(source));
     let rights = Rights::new(Arc::new(keyring), Arc::new(east.router.clone()), String::new());
-    let (who, headers) = (CallerIdentity::Anonymous, http::HeaderMap::new());
+    let who = CallerIdentity::Anonymous;
+    let headers = http::HeaderMap::new();
     let origin = ClientOrigin { address: [127, 0, 0, 1].into(), secure: false };
     let asker = Requester { who: &who, origin, headers: &headers };
     assert!(rights.is_withheld(asker, "photos").await);
 
-    let (from, complete_ms) = (west.router.cluster().unwrap(), [("photos".parse().unwrap(), u64::MAX)].into());
+    let from = west.router.cluster().unwrap();
+    let complete_ms = [("photos".parse().unwrap(), u64::MAX)].into();
     east.router.change_site(SiteChange::Release { from, complete_ms }).await.unwrap();
     assert!(!rights.is_withheld(asker, "photos").await);
 }
