@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
 use crate::admin::AdminError;
-use crate::admin::client::ClientError;
+use crate::admin::client::{AdminClient, ClientError};
 use crate::cluster::status::format::FormatView;
 use crate::cluster::{Cluster, OperationError};
 use crate::command::api::ApiConnection;
@@ -26,6 +26,10 @@ use crate::command::{CommandError, CommandResult, failed};
 pub const FINALIZE_PATH: &str = "/v1/cluster/finalize";
 
 const UNKNOWN_OUTCOME: &str = "the cluster may have been finalized, so repeat the command and do not roll back";
+/// The error of release 0.2.0, which lacks the route.
+const UNKNOWN_ROUTE: &str = "no such resource";
+const OLDER_RELEASE: &str =
+    "cannot finalize: the responding node runs an older release; upgrade every node and gateway first";
 
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -166,7 +170,7 @@ impl FinalizeArgs {
         let mut request = FinalizeRequest { format: self.data_format, dry_run: self.dry_run };
 
         if !self.yes && !self.dry_run {
-            let planned = send(api, FinalizeRequest { dry_run: true, ..request }, deadline).await?;
+            let planned = send(&api.client, FinalizeRequest { dry_run: true, ..request }, deadline).await?;
             let Finalized { previous, format, .. } = planned;
             let effect = "You cannot roll back to the previous release afterwards";
             if format > previous && !confirm(&format!("{effect}.\nRaise the data format from {previous} to {format}?"))
@@ -176,17 +180,20 @@ impl FinalizeArgs {
             request.format = Some(format);
         }
 
-        api.output.print(&send(api, request, deadline).await?, text)
+        api.output.print(&send(&api.client, request, deadline).await?, text)
     }
 }
 
 /// Repeats the request until it succeeds or `deadline` has passed. During a rollout, any error may be temporary.
-async fn send(api: &ApiConnection, request: FinalizeRequest, deadline: Instant) -> Result<Finalized, CommandError> {
+async fn send(client: &AdminClient, request: FinalizeRequest, deadline: Instant) -> Result<Finalized, CommandError> {
     let mut last_reason = String::new();
     let mut may_have_committed = false;
     loop {
-        let error = match api.client.request(FINALIZE_PATH, &request).await {
+        let error = match client.request(FINALIZE_PATH, &request).await {
             Ok(finalized) => return Ok(finalized),
+            Err(ClientError::Refused(reason)) if reason == UNKNOWN_ROUTE => {
+                ClientError::Refused(OLDER_RELEASE.to_owned())
+            }
             Err(error) => error,
         };
 
@@ -221,9 +228,19 @@ fn text(&Finalized { previous, format, dry_run }: &Finalized) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
+    use holdfast_wire::handshake::ClusterSecret;
+    use holdfast_wire::seam::{Net, Seams, TcpNet};
+
     use super::*;
+    use crate::admin::Admin;
+    use crate::admin::server::{AdminServer, Api};
     use crate::cluster::status::tests::healthy;
     use crate::cluster::tests::cluster;
+    use crate::config::ClientConfig;
+    use crate::host;
+    use crate::http::serve;
 
     fn upgraded(callers: &[&str], gateways: &[&str]) -> Result<FormatReport, CallError> {
         Ok(FormatReport {
@@ -255,6 +272,21 @@ mod tests {
     #[test]
     fn the_report_of_a_gateway_that_has_stopped_is_no_obstacle() {
         assert_eq!(obstacles_of([upgraded(&[], &["g1"]), upgraded(&[], &[]), upgraded(&[], &[])]), [""; 0]);
+    }
+
+    #[tokio::test]
+    async fn a_node_without_the_route_is_reported_as_an_older_release() {
+        let listener = TcpNet.listen("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let admin = Admin::new(cluster(None), &ClusterSecret::new(""), Seams::real());
+        let older = AdminServer::new(Api::new(admin, Vec::new()), None);
+        let server = serve(listener, false, Arc::new(older), (&Default::default(), &[]), &Seams::real());
+
+        let config = ClientConfig { admin: url, token: None, ca: None, name: None };
+        let client = AdminClient::new(Arc::new(TcpNet), config, &host::sources()).unwrap();
+        let refused = send(&client, FinalizeRequest { format: None, dry_run: true }, Instant::now()).await;
+        assert_eq!(refused.map_err(|failure| failure.error.to_string()), Err(OLDER_RELEASE.to_owned()));
+        server.stop().await;
     }
 
     #[tokio::test(start_paused = true)]
