@@ -68,7 +68,7 @@ pub struct StatusQuery {
 impl StatusQuery {
     pub async fn new(admin: &Admin, bucket: Option<&str>, wait: bool, keys: &str) -> Result<Self, AdminError> {
         let bucket = match bucket {
-            Some(name) => Some(admin.bucket(name).await?.id),
+            Some(name) => Some(admin.bucket(name).await?),
             None => None,
         };
         let mut names = BTreeSet::new();
@@ -78,7 +78,13 @@ impl StatusQuery {
         if wait {
             provider(admin)?;
         }
-        Ok(Self { bucket, buckets: default_encryption(admin).await?, kms_keys: wait.then_some(names) })
+
+        let id = bucket.as_ref().map(|bucket| bucket.id);
+        let buckets = match bucket {
+            Some(bucket) => vec![bucket],
+            None => default_encryption(admin).await?,
+        };
+        Ok(Self { bucket: id, buckets, kms_keys: wait.then_some(names) })
     }
 
     /// The order is what makes the verdict hold: first no gateway wraps with a key any more, then no record has it.
