@@ -19,7 +19,7 @@ pub const AFTER: (&str, &str) =
 pub enum BucketListing<T> {
     Whole(Vec<T>),
     Page {
-        /// It may be empty although more follow.
+        /// The entries for the buckets of this page. It may be empty although more follow.
         buckets: Vec<T>,
         /// The `after` of the next page; null at the end.
         next: Option<String>,
@@ -41,6 +41,14 @@ where
         return Ok(BucketListing::Page { buckets, next: next.map(String::from) });
     }
 
+    Ok(BucketListing::Whole(all_pages(read_page).await?))
+}
+
+/// Concatenates the pages that `read_page` returns for the name that they follow.
+pub async fn all_pages<T, E, F>(read_page: impl Fn(Option<BucketName>) -> F) -> Result<Vec<T>, E>
+where
+    F: Future<Output = Result<BucketPage<T>, E>>,
+{
     let mut all = Vec::new();
     let mut after = None;
     loop {
@@ -48,7 +56,7 @@ where
         all.extend(page.buckets);
         after = page.next;
         if after.is_none() {
-            return Ok(BucketListing::Whole(all));
+            return Ok(all);
         }
     }
 }

@@ -272,8 +272,7 @@ fn an_inline_policy_is_attached_survives_other_interfaces_and_goes_with_its_owne
 #[test]
 fn an_inline_policy_that_an_older_release_has_detached_is_reported_until_it_is_put_again() {
     let mut account = with_inline_policies();
-    let reported =
-        |now: &Identities| Vec::from_iter(policy::review::findings(now, &[]).into_iter().map(|it| it.policy));
+    let reported = |now: &Identities| Vec::from_iter(policy::review::findings(now).into_iter().map(|it| it.policy));
     account.apply(vec![IdentityChange::Group("own".to_owned(), Some(UserGroup::default()))]);
     assert_eq!(reported(&account.0), ["inline policy never of group own"]);
     account.ok(&format!("PutGroupPolicy&GroupName=own&PolicyName=never&PolicyDocument={DENY}"));

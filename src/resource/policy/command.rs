@@ -87,7 +87,7 @@ pub async fn set(api: &ApiConnection, path: &str, file: &Path) -> CommandResult 
 async fn check(api: &ApiConnection, accept: bool) -> CommandResult {
     let found = match accept {
         true => api.client.raw(Method::POST, "/v1/policy-check/accept", Vec::new()).await?,
-        false => api.client.get("/v1/policy-check").await?,
+        false => api.client.get_pages("/v1/policy-check").await?,
     };
     api.output.print(&found, findings)?;
     match list(&found).iter().all(|finding| finding["accepted"] == true) {

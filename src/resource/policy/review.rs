@@ -8,8 +8,9 @@ use holdfast_gateway_iam::policy::{Policy, PolicyKind, value};
 use holdfast_gateway_iam::records;
 use holdfast_gateway_iam::records::details::Details;
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::bucket_query::{BucketDetail, BucketFilter, BucketQuery};
+use holdfast_wire::bucket_query::{BucketDetail, BucketFilter, BucketPage, BucketQuery};
 use holdfast_wire::configuration::Document;
+use holdfast_wire::id::BucketName;
 use holdfast_wire::identity::{EntityKind, Identities, RecordName, RecordSubject};
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -17,6 +18,7 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 use super::document;
+use crate::admin::listing::all_pages;
 use crate::admin::{Admin, AdminError, PossibleFinding};
 use crate::resource::identity;
 
@@ -51,9 +53,9 @@ fn fingerprint(policy: &str, statement: &Value) -> String {
     hex::encode(&Sha256::digest(format!("{policy}\n{statement}"))[..8])
 }
 
-/// Reviews the policies of users, keys, roles and buckets.
-pub fn findings(now: &Identities, buckets: &[Bucket]) -> Vec<PolicyFinding> {
-    // `check` reports an unreadable original by itself.
+/// Reviews the policies of users, keys and roles.
+pub fn findings(now: &Identities) -> Vec<PolicyFinding> {
+    // `check_page` reports an unreadable original by itself.
     let original = |policy: &str| records::original(now, policy).ok().flatten();
     let mut found = Vec::new();
     for (name, text) in now.named_policies() {
@@ -73,6 +75,11 @@ pub fn findings(now: &Identities, buckets: &[Bucket]) -> Vec<PolicyFinding> {
     for (name, role) in &now.roles {
         found.extend(of_policy(now, format!("role {name}"), &role.trust, PolicyKind::Trust, ""));
     }
+    mark_accepted(now, found)
+}
+
+fn bucket_findings(now: &Identities, buckets: &[Bucket]) -> Vec<PolicyFinding> {
+    let mut found = Vec::new();
     for (name, text) in buckets.iter().filter_map(|it| Some((it.name.as_str(), it.document(Document::Policy)?))) {
         found.extend(of_policy(now, format!("bucket {name}"), text, PolicyKind::Bucket, name));
     }
@@ -194,17 +201,28 @@ fn dropped_denial(policy: String, text: &str, original: Option<String>) -> Optio
     })
 }
 
-/// The findings in all stored policies and records.
-pub async fn check(admin: &Admin) -> Result<Vec<PolicyFinding>, AdminError> {
-    let buckets =
-        admin.select_buckets(BucketFilter::Having(Document::Policy), BucketDetail::Only(vec![Document::Policy]));
-    let (now, buckets) = tokio::try_join!(admin.identities(), buckets)?;
-    Ok([findings(&now, &buckets), unreadable_records(&now)].concat())
+/// One page of the findings in all stored policies and records.
+pub async fn check_page(admin: &Admin, after: Option<BucketName>) -> Result<BucketPage<PolicyFinding>, AdminError> {
+    let is_first = after.is_none();
+    let detail = BucketDetail::Only(vec![Document::Policy]);
+    let page = admin.bucket_page(BucketFilter::Having(Document::Policy), detail, after);
+    let (now, page) = tokio::try_join!(admin.identities(), page)?;
+    Ok(page_findings(&now, page, is_first))
+}
+
+/// The first page begins with the policies of identities, and the last one ends with the unreadable records.
+fn page_findings(now: &Identities, page: BucketPage<Bucket>, is_first: bool) -> BucketPage<PolicyFinding> {
+    let mut found = if is_first { findings(now) } else { Vec::new() };
+    found.extend(bucket_findings(now, &page.buckets));
+    if page.next.is_none() {
+        found.extend(unreadable_records(now));
+    }
+    page.with(found)
 }
 
 /// Accepts all current findings, so that `cluster status` no longer reports them. Returns them.
 pub async fn accept(admin: &Admin) -> Result<Vec<PolicyFinding>, AdminError> {
-    let mut found = check(admin).await?;
+    let mut found = all_pages(|after| check_page(admin, after)).await?;
     let mut fingerprints: Vec<String> = found.iter().map(PolicyFinding::fingerprint).collect();
     fingerprints.dedup();
     admin.change_identities(|now| Ok(Vec::from_iter(records::accept(now, &fingerprints)))).await?;
@@ -257,7 +275,7 @@ async fn open_bucket_policies(admin: &Admin, now: &Identities) -> Option<Vec<Str
 /// What `cluster status` says while findings are neither fixed nor accepted.
 pub async fn reminder(admin: &Admin) -> Option<String> {
     let now = admin.identities().await.ok()?;
-    let mut open: Vec<String> = findings(&now, &[]).into_iter().filter(|it| !it.accepted).map(|it| it.policy).collect();
+    let mut open: Vec<String> = findings(&now).into_iter().filter(|it| !it.accepted).map(|it| it.policy).collect();
     open.dedup();
     open.extend(open_bucket_policies(admin, &now).await?);
 
@@ -276,6 +294,7 @@ pub async fn reminder(admin: &Admin) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use holdfast_wire::identity::IdentityChange;
     use serde_json::json;
 
     use super::*;
@@ -291,6 +310,21 @@ mod tests {
         let now = now.change(Vec::from_iter(records::accept(&now, &[found[0].fingerprint()]))).unwrap();
         assert_eq!(listed(&now), [true]);
         assert_eq!(listed(&damage(&now, RecordName::Accepted).unwrap()), [false, false]);
+    }
+
+    #[test]
+    fn a_finding_that_concerns_no_bucket_is_on_one_page_only() {
+        let damage = RecordName::Removed("ann").set(Some("{".to_owned()));
+        let policy = IdentityChange::Policy("team".to_owned(), Some("{".to_owned()));
+        let now = Identities::default().change(vec![damage, policy]).unwrap();
+        let listed = |is_first: bool, next: Option<&str>| {
+            let page = BucketPage { buckets: Vec::new(), next: next.map(|name| name.parse().unwrap()) };
+            Vec::from_iter(page_findings(&now, page, is_first).buckets.into_iter().map(|it| it.policy))
+        };
+
+        assert_eq!(listed(true, Some("second")), ["policy team"]);
+        assert_eq!(listed(false, Some("third")), [""; 0]);
+        assert_eq!(listed(false, None), ["record holdfast,removed,ann"]);
     }
 
     #[test]

@@ -6,6 +6,7 @@ use holdfast_wire::identity::EntityKind;
 use http::Method;
 
 use super::{PolicySpec, PolicyView, document, review};
+use crate::admin::listing::{AFTER, bucket_listing};
 use crate::admin::route::{Route, RouteRequest, RouteSpec};
 use crate::admin::{Admin, AdminError};
 use crate::resource::identity;
@@ -28,7 +29,10 @@ pub fn routes() -> Vec<Route> {
             "policy check",
             "List statements of stored policies that have no effect or whose meaning has changed",
         )
-        .json(|admin, _| async move { review::check(&admin).await }),
+        .query(&[AFTER])
+        .json(|admin, request| async move {
+            bucket_listing(&request, |after| review::check_page(&admin, after)).await
+        }),
         RouteSpec::new(
             Method::POST,
             "/v1/policy-check/accept",

@@ -1,5 +1,6 @@
 //! `holdfast remote`.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use clap::{ArgGroup, Args, Subcommand};
@@ -8,6 +9,7 @@ use serde_json::Value;
 
 use super::RemoteSpec;
 use super::target::{TargetAdded, TargetSpec};
+use crate::admin::AdminError;
 use crate::command::api::{ApiArgs, ApiConnection, encode};
 use crate::command::{CommandResult, Program, Run, examples, failed, input, output};
 use crate::resource::policy::document;
@@ -147,8 +149,8 @@ struct TargetArgs {
 impl Run for RemoteCommand {
     fn run(self, _: &Program) -> CommandResult {
         self.api.run(async |api| match self.action {
-            RemoteAction::List => api.show_as("/v1/remotes", remotes).await,
-            RemoteAction::Show { name } => api.show(Method::GET, &path(&name)).await,
+            RemoteAction::List => list(api).await,
+            RemoteAction::Show { name } => show(api, name).await,
             RemoteAction::Add(arguments) => arguments.run(api).await,
             RemoteAction::Check { name } => api.show(Method::POST, &(path(&name) + "/check")).await,
             RemoteAction::Remove { name } => api.show(Method::DELETE, &path(&name)).await,
@@ -158,6 +160,33 @@ impl Run for RemoteCommand {
 
 fn path(name: &str) -> String {
     format!("/v1/remotes/{}", encode(name))
+}
+
+async fn list(api: &ApiConnection) -> CommandResult {
+    let by_name = merge(api.client.get_pages("/v1/remotes").await?);
+    api.output.print(&Value::Array(by_name.into_values().collect()), remotes)
+}
+
+/// Reads the list, because the route of a single remote names all its buckets in one response.
+async fn show(api: &ApiConnection, name: String) -> CommandResult {
+    let mut by_name = merge(api.client.get_pages("/v1/remotes").await?);
+    let Some(remote) = by_name.remove(&name) else { return Err(failed(AdminError::NoSuchRemote(name))) };
+    api.output.print(&remote, output::plain)
+}
+
+/// Joins the entries that a remote has in several pages.
+fn merge(entries: Vec<Value>) -> BTreeMap<String, Value> {
+    let mut by_name: BTreeMap<String, Value> = BTreeMap::new();
+    for entry in entries {
+        let name = entry["name"].as_str().unwrap_or_default().to_owned();
+        match by_name.get_mut(&name).and_then(|remote| remote.get_mut("buckets")?.as_array_mut()) {
+            Some(buckets) => buckets.extend_from_slice(document::list(&entry["buckets"])),
+            None => {
+                by_name.insert(name, entry);
+            }
+        }
+    }
+    by_name
 }
 
 impl AddArgs {
@@ -234,4 +263,21 @@ fn remotes(remotes: &Value) -> String {
     };
     let tables = [output::records(&stores), output::records(&targets.iter().map(row).collect::<Vec<_>>())];
     tables.into_iter().filter(|table| !table.is_empty()).collect::<Vec<_>>().join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_remote_is_listed_once_with_the_buckets_of_all_pages() {
+        let entry = |name: &str, buckets: &[&str]| json!({ "name": name, "buckets": buckets });
+        let first_page = [entry("east", &["aaa"]), entry("west", &[])];
+        let second_page = [entry("added", &[]), entry("east", &["bbb", "ccc"]), entry("west", &["ddd"])];
+
+        let merged = Vec::from_iter(merge(first_page.into_iter().chain(second_page).collect()).into_values());
+        assert_eq!(merged, [entry("added", &[]), entry("east", &["aaa", "bbb", "ccc"]), entry("west", &["ddd"])]);
+    }
 }

@@ -14,8 +14,8 @@ use holdfast_gateway_store::remote::endpoint::Endpoint;
 use holdfast_gateway_store::remote::response::is_region;
 use holdfast_gateway_store::remote::{RemoteSecret, RemoteStore};
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::bucket_query::{BucketDetail, BucketFilter};
-use holdfast_wire::id::RequestId;
+use holdfast_wire::bucket_query::{BucketDetail, BucketFilter, BucketPage};
+use holdfast_wire::id::{BucketName, RequestId};
 use holdfast_wire::remote::{Remote, RemoteBucket, RemoteRefusal, RemoteSetting, Remotes};
 use holdfast_wire::replication::ReplicationLink;
 use holdfast_wire::request::{Response, RootRefusal, RootRequest};
@@ -123,6 +123,18 @@ pub async fn all(admin: &Admin) -> Result<Remotes, AdminError> {
 pub async fn list(admin: &Admin) -> Result<Vec<RemoteView>, AdminError> {
     let remotes = all(admin).await?;
     let buckets = admin.select_buckets(BucketFilter::Related, BucketDetail::BARE).await?;
+    Ok(views(admin, remotes, &buckets))
+}
+
+/// All remotes, each with those of its buckets that are in the page that follows the name `after`.
+async fn page(admin: &Admin, after: Option<BucketName>) -> Result<BucketPage<RemoteView>, AdminError> {
+    let remotes = all(admin).await?;
+    let page = admin.bucket_page(BucketFilter::Related, BucketDetail::BARE, after).await?;
+    let listed = views(admin, remotes, &page.buckets);
+    Ok(page.with(listed))
+}
+
+fn views(admin: &Admin, remotes: Remotes, buckets: &[Bucket]) -> Vec<RemoteView> {
     let view = |(name, remote): (String, Remote)| RemoteView {
         buckets: buckets.iter().filter(|bucket| uses(bucket, &name)).map(|bucket| bucket.name.to_string()).collect(),
         target: target::view(admin, &name, &remote),
@@ -133,7 +145,7 @@ pub async fn list(admin: &Admin) -> Result<Vec<RemoteView>, AdminError> {
         endpoint: remote.endpoint,
         region: remote.region,
     };
-    Ok(remotes.stores.into_iter().map(view).collect())
+    remotes.stores.into_iter().map(view).collect()
 }
 
 pub async fn show(admin: &Admin, name: &str) -> Result<RemoteView, AdminError> {

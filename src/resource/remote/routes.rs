@@ -1,20 +1,29 @@
 //! `/v1/remotes`.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use http::Method;
 
-use super::RemoteSpec;
 use super::target::{self, TargetSpec};
-use crate::admin::route::{Route, RouteSpec};
+use super::{RemoteSpec, RemoteView};
+use crate::admin::listing::{AFTER, BucketListing, bucket_listing};
+use crate::admin::route::{Route, RouteRequest, RouteSpec};
+use crate::admin::{Admin, AdminError};
 
 /// How long a new target has to say whether it keeps its events.
 const INSPECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub fn routes() -> Vec<Route> {
     vec![
-        RouteSpec::new(Method::GET, "/v1/remotes", "remote list", "List remotes, without their secrets")
-            .json(|admin, _| async move { super::list(&admin).await }),
+        RouteSpec::new(
+            Method::GET,
+            "/v1/remotes",
+            "remote list",
+            "List remotes, without their secrets. Each page has every remote, with some of its buckets",
+        )
+        .query(&[AFTER])
+        .json(list),
         RouteSpec::new(Method::GET, "/v1/remotes/{name}", "remote show", "Get a remote, without its secrets")
             .json(|admin, request| async move { super::show(&admin, request.parameter(0)).await }),
         RouteSpec::new(
@@ -53,4 +62,12 @@ pub fn routes() -> Vec<Route> {
         )
         .json(|admin, request| async move { super::check(&admin, request.parameter(0)).await }),
     ]
+}
+
+async fn list(admin: Arc<Admin>, request: RouteRequest) -> Result<BucketListing<RemoteView>, AdminError> {
+    // Concatenated pages would repeat each remote.
+    if request.query("after").is_none() {
+        return Ok(BucketListing::Whole(super::list(&admin).await?));
+    }
+    bucket_listing(&request, |after| super::page(&admin, after)).await
 }

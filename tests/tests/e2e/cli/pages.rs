@@ -43,5 +43,12 @@ async fn the_pages_of_a_list_add_up_to_the_whole() -> Measured<()> {
     let usage = site.json("bucket usage").await?;
     assert_eq!(usage[BUCKETS - 1], last["buckets"][0]);
     assert_eq!(usage, site.admin("/v1/usage").await?);
+
+    assert!(site.admin("/v1/policy-check?after=").await?["next"].is_string());
+    assert_eq!(site.admin("/v1/policy-check").await?, json!([]));
+    assert_eq!(site.json("policy check").await?, json!([]));
+
+    assert_eq!(site.admin("/v1/remotes?after=").await?, json!({ "buckets": [], "next": null }));
+    assert_eq!(site.admin("/v1/remotes").await?, json!([]));
     Ok(())
 }
