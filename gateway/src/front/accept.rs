@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use holdfast_gateway_protocol::refusal::RefusalCause;
 use holdfast_wire::seam::{Accepted, Listener};
-use hyper::rt::Executor;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{sleep, timeout};
 
@@ -66,7 +65,7 @@ struct Acceptor<H> {
 impl<H: Handler> Acceptor<H> {
     fn serve(&self, accepted: Accepted, place: OwnedSemaphorePermit) {
         let serving = connection::serve(self.shared.clone(), self.secure, self.handler.clone(), accepted, place);
-        self.shared.executor.execute(serving);
+        self.shared.executor.tasks.spawn(serving);
     }
 
     /// Serves a connection if there is room or a slow one can be shed, and otherwise rejects it.

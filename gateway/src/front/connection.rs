@@ -25,7 +25,7 @@ use super::{Client, FrontShared, Handler, bare, close_delimited};
 /// How long a closed connection is still read from, so that a TCP reset does not overtake the response.
 const LINGER: Duration = Duration::from_secs(2);
 
-/// Serves a connection to its end.
+/// Serves a connection to its end, in the turns of the scheduler.
 pub async fn serve<H: Handler>(
     shared: Arc<FrontShared>,
     secure: bool,
@@ -40,7 +40,15 @@ pub async fn serve<H: Handler>(
     let answer = |request: Request<Incoming>| {
         handler.clone().answer(Client::new(shared.clone(), pulse.clone(), request.headers()), request)
     };
-    let cause = run(&shared, &pulse, shared.http().serve_connection(wire, service_fn(answer))).await;
+
+    // A shed connection closes without a turn. The listener waits for its place, so every new connection would otherwise
+    // wait behind all tasks of this one's tenant.
+    let turns = &shared.executor.turns;
+    let cause = tokio::select! {
+        biased;
+        cause = turns.light(run(&shared, &pulse, shared.http().serve_connection(wire, service_fn(answer)))) => cause,
+        () = pulse.shed.notified() => Some(RefusalCause::Shed),
+    };
     if let Some(cause) = cause {
         shared.metrics.refused(cause);
         tracing::debug!(cause = cause.label(), "closed the connection");
@@ -56,8 +64,7 @@ where
         shared.stop.cancelled().await;
         sleep_until(pulse.first_request_until()).await;
     };
-    let shed = pulse.shed.notified();
-    tokio::pin!(connection, stop, shed);
+    tokio::pin!(connection, stop);
     let mut judge = ConnectionWatchdog::new(&shared.config.limits);
     let mut ticks = tokio::time::interval_at(Instant::now() + judge.tick, judge.tick);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -72,7 +79,6 @@ where
                 }
                 return None;
             }
-            () = &mut shed => return Some(RefusalCause::Shed),
             () = &mut stop, if !closing => {
                 closing = true;
                 connection.as_mut().graceful_shutdown();
@@ -227,3 +233,6 @@ impl AsyncWrite for MonitoredSocket {
         if self.pulse.is_unread() { self.poll_linger(cx) } else { Poll::Ready(Ok(())) }
     }
 }
+
+#[cfg(test)]
+mod tests;
