@@ -42,13 +42,13 @@ fn pieces_at(rows: GroupRows<'_>, suffix: &[u8]) -> Result<Option<usize>, IndexE
     rows.get(suffix)?.map(|value| Ok(read(suffix, record::decode_object(&value))?.detail.pieces.len())).transpose()
 }
 
-/// The time before which one command may forget deleted objects, at most `before_ms`; `None` if there are none. Objects
-/// that were deleted in the same millisecond cannot be separated.
-pub fn forget(rows: GroupRows<'_>, before_ms: u64) -> Result<Option<u64>, IndexError> {
+/// The time before which one command may forget up to `limit` deleted objects, at most `before_ms`; `None` if there are
+/// none. Objects that were deleted in the same millisecond cannot be separated.
+pub fn forget(rows: GroupRows<'_>, before_ms: u64, limit: usize) -> Result<Option<u64>, IndexError> {
     let corrupt = || IndexError::Corrupt { table: Table::DeletedAt as u8 };
     let (mut end_ms, mut pieces) = (None, 0);
     let to = key::timed_from(Table::DeletedAt, before_ms);
-    for row in rows.range(KeySpace::Records, &key::table(Table::DeletedAt), &to).take(BATCH_SIZE) {
+    for row in rows.range(KeySpace::Records, &key::table(Table::DeletedAt), &to).take(limit.min(BATCH_SIZE)) {
         let ExpiryKey { time_ms, bucket, what } = key::read_expiry(&row?.0).ok_or_else(corrupt)?;
         let ExpiryKind::Version(name, seq) = what else { return Err(corrupt()) };
         let suffix = key::deleted(bucket, &name, seq);

@@ -118,8 +118,8 @@ impl IndexReader {
 
     /// The time for the next `Forget` command, at most `before_ms`; `None` if there is nothing to forget. See
     /// [`batch`].
-    pub fn forget_batch(&self, before_ms: u64) -> Result<Option<u64>, IndexError> {
-        batch::forget(self.rows(), before_ms)
+    pub fn forget_batch(&self, before_ms: u64, limit: usize) -> Result<Option<u64>, IndexError> {
+        batch::forget(self.rows(), before_ms, limit)
     }
 
     /// Whether a `Collect` command with this time would remove a row.

@@ -42,6 +42,23 @@ const THROTTLE: Throttle = Throttle::Fixed(Duration::from_millis(20));
 const PURGE_TIME_BUDGET: Duration = Duration::from_secs(10);
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// How fast deleted objects are purged.
+#[derive(Clone, Copy)]
+pub(super) struct PurgePace {
+    /// The number of objects in one command. The shard's reads and writes wait while it is applied.
+    pub batch_objects: usize,
+    /// The number of objects that one step of the [`undelete_budget`] considers, in all shards together.
+    pub step_objects: usize,
+    pub throttle: Throttle,
+}
+
+impl PurgePace {
+    const GENTLE: Self =
+        Self { batch_objects: 100, step_objects: 1000, throttle: Throttle::Fixed(Duration::from_millis(2)) };
+    /// Each command waits for its commit, so only large ones keep up with a busy shard on a slow disk.
+    const URGENT: Self = Self { batch_objects: 1000, step_objects: 4000, throttle: THROTTLE };
+}
+
 /// Counters since the node started.
 #[derive(Debug, Default)]
 pub struct GcStats {
@@ -95,6 +112,8 @@ pub struct GcState {
     round: u64,
     idle: IdleGroups,
     last_full: Option<Instant>,
+    /// Whether the last round used up its time budget.
+    is_behind: bool,
 }
 
 impl Worker for GarbageCollector {
@@ -117,6 +136,7 @@ impl Worker for GarbageCollector {
         let rescans = self.state.round.is_multiple_of(ROUNDS_PER_RESCAN);
         let began = Instant::now();
         let (now_ms, short_of_space) = (member.now_ms(), full || self.a_peer_is_full());
+        let pace = if short_of_space || self.state.is_behind { PurgePace::URGENT } else { PurgePace::GENTLE };
         for group in member.groups() {
             let applied = group.applied();
             if rescans && let Err(error) = rewind_trash(&group, now_ms) {
@@ -125,17 +145,18 @@ impl Worker for GarbageCollector {
             if !short_of_space && !rescans && self.state.idle.contains(group.id(), applied, now_ms) {
                 continue;
             }
-            self.collect(&group, full, activity).await;
+            self.collect(&group, full, pace, activity).await;
             let mut idle = std::mem::take(&mut self.state.idle);
             idle.scanned(group.id(), applied, now_ms, |ms| matches!(self.is_due_by(&group, ms), Ok(false)));
             self.state.idle = idle;
         }
         let until = Instant::now() + PURGE_TIME_BUDGET;
-        if let Err(error) = undelete_budget::enforce(&self.custody, until, THROTTLE, activity).await {
+        if let Err(error) = undelete_budget::enforce(&self.custody, until, pace, activity).await {
             activity.failed(error);
         }
         // The time budget lets other groups take a turn. It must not limit the rate, or a busy shard would outrun it.
-        if began.elapsed() >= PURGE_TIME_BUDGET { Next::Now } else { Next::Interval }
+        self.state.is_behind = began.elapsed() >= PURGE_TIME_BUDGET;
+        if self.state.is_behind { Next::Now } else { Next::Interval }
     }
 
     /// Resolves when this node's disk is full, or that of a voter in a group that it leads.
@@ -177,15 +198,15 @@ impl GarbageCollector {
         // A change of leader applies an entry, so the group does not stay idle if this node becomes its leader.
         Ok(!index.trash(cursor, before(self.settings.grace), 1)?.is_empty()
             || group.leads()
-                && (index.reader().forget_batch(before(self.settings.undelete))?.is_some()
+                && (index.reader().forget_batch(before(self.settings.undelete), 1)?.is_some()
                     || !index.due_histories(at_ms).is_empty()
                     || index.reader().is_collectable(at_ms.saturating_sub(TRASH_MS))?))
     }
 
-    async fn collect(&self, group: &RaftGroup, full: bool, activity: &Activity) {
+    async fn collect(&self, group: &RaftGroup, full: bool, pace: PurgePace, activity: &Activity) {
         activity.progress(format!("group {}", group.id()));
         if group.leads()
-            && let Err(error) = self.purge_deleted(group, full).await
+            && let Err(error) = self.purge_deleted(group, full, pace).await
         {
             tracing::debug!(group = %group.id(), error, "failed to purge deleted objects; will retry");
             activity.failed_in(group.id(), error);
@@ -214,18 +235,18 @@ impl GarbageCollector {
 
     /// Purges deleted objects whose undelete window has passed.
     /// Purges all of them if a voter's disk is nearly full, because the client that deleted them needs the space.
-    async fn purge_deleted(&self, group: &RaftGroup, full: bool) -> Result<(), String> {
+    async fn purge_deleted(&self, group: &RaftGroup, full: bool, pace: PurgePace) -> Result<(), String> {
         let full = full || self.a_voter_is_full(group);
         let grace = if full { 0 } else { self.settings.undelete.as_millis() as u64 };
         let overdue_ms = self.custody.member.now_ms().saturating_sub(grace);
         let until = Instant::now() + PURGE_TIME_BUDGET;
         while Instant::now() < until {
-            let batch = group.index().reader().forget_batch(overdue_ms).map_err(|error| error.to_string())?;
-            let Some(before_ms) = batch else { break };
+            let batch = group.index().reader().forget_batch(overdue_ms, pace.batch_objects);
+            let Some(before_ms) = batch.map_err(|error| error.to_string())? else { break };
             let deadline = Instant::now() + PROPOSAL_TIMEOUT;
             let forgotten = group.propose(None, Command::Forget { before_ms }, AckMode::Majority, deadline).await;
             forgotten.map_err(|error| error.to_string())?;
-            THROTTLE.pause().await;
+            pace.throttle.pause().await;
         }
         Ok(())
     }

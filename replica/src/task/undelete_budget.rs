@@ -8,11 +8,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use holdfast_cluster::worker::{Activity, Throttle};
+use holdfast_cluster::worker::Activity;
 use holdfast_wire::deleted::RetainedUsage;
 use holdfast_wire::error::CallError;
 use tokio::time::Instant;
 
+use super::gc::PurgePace;
 use crate::coordinator::push;
 use crate::custody::Custody;
 use crate::file::NodeSpace;
@@ -21,8 +22,6 @@ use crate::index::command::Command;
 use crate::index::{PurgeCutoff, crowding};
 use crate::member::Member;
 
-/// The number of objects that one step considers, in all shards together.
-const STEP_OBJECTS: usize = 4000;
 const PURGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// They may take a disk's space divided by this.
 const DISK_DIVISOR: u64 = 20;
@@ -30,16 +29,18 @@ const DISK_DIVISOR: u64 = 20;
 const INLINE_BYTES: u64 = 64 << 10;
 
 /// Purges the node's oldest deleted objects until the others fit into the budget, or until the time is up.
-pub async fn enforce(custody: &Custody, until: Instant, throttle: Throttle, activity: &Activity) -> Result<(), String> {
+pub async fn enforce(custody: &Custody, until: Instant, pace: PurgePace, activity: &Activity) -> Result<(), String> {
     let mut groups = custody.member.groups();
     loop {
         groups.retain(|group| group.index().kept().objects > 0);
         if groups.is_empty() || Instant::now() >= until {
             return Ok(());
         }
-        let Some((crowded, PurgeCutoff { before_ms, is_enough })) = cutoff(custody, &groups)? else { return Ok(()) };
+        let Some((crowded, PurgeCutoff { before_ms, is_enough })) = cutoff(custody, &groups, pace)? else {
+            return Ok(());
+        };
 
-        let results = join_all(crowded.iter().map(|group| purge(&custody.member, group, before_ms, &throttle))).await;
+        let results = join_all(crowded.iter().map(|group| purge(&custody.member, group, before_ms, pace))).await;
         // A shard that fails is left out, so that it neither stops the others nor makes them purge in its place.
         for (group, result) in crowded.iter().zip(results) {
             if let Err(error) = result {
@@ -51,7 +52,7 @@ pub async fn enforce(custody: &Custody, until: Instant, throttle: Throttle, acti
         if is_enough {
             return Ok(());
         }
-        throttle.pause().await;
+        pace.throttle.pause().await;
     }
 }
 
@@ -59,7 +60,7 @@ pub async fn enforce(custody: &Custody, until: Instant, throttle: Throttle, acti
 type PurgeStep = (Vec<Arc<RaftGroup>>, PurgeCutoff);
 
 /// Returns `None` if all objects fit.
-fn cutoff(custody: &Custody, groups: &[Arc<RaftGroup>]) -> Result<Option<PurgeStep>, String> {
+fn cutoff(custody: &Custody, groups: &[Arc<RaftGroup>], pace: PurgePace) -> Result<Option<PurgeStep>, String> {
     let space = custody.blobs.space().map_err(|error| error.to_string())?;
     let total = || {
         groups.iter().map(|group| group.index().kept()).fold(RetainedUsage::default(), |sum, kept| RetainedUsage {
@@ -80,19 +81,20 @@ fn cutoff(custody: &Custody, groups: &[Arc<RaftGroup>]) -> Result<Option<PurgeSt
 
     // Other nodes purge the same shards. The totals are read after the rows, so that no excess is purged twice.
     let readers: Vec<_> = crowded.iter().map(|group| group.index().settled_reader()).collect();
-    let found = crowding(&readers, excess(), STEP_OBJECTS).map_err(|error| error.to_string())?;
+    let found = crowding(&readers, excess(), pace.step_objects).map_err(|error| error.to_string())?;
     Ok(found.map(|cutoff| (crowded, cutoff)))
 }
 
 /// Purges batch by batch, and waits until this node has applied each.
-async fn purge(member: &Member, group: &RaftGroup, before_ms: u64, throttle: &Throttle) -> Result<(), CallError> {
+async fn purge(member: &Member, group: &RaftGroup, before_ms: u64, pace: PurgePace) -> Result<(), CallError> {
     loop {
-        let batch = group.index().reader().forget_batch(before_ms).map_err(CallError::unavailable)?;
+        let batch =
+            group.index().reader().forget_batch(before_ms, pace.batch_objects).map_err(CallError::unavailable)?;
         let Some(before_ms) = batch else { return Ok(()) };
         let deadline = Instant::now() + PURGE_TIMEOUT;
         push(member, group.id(), &Command::Forget { before_ms }, deadline).await?;
         group.wait_applied(group.read_index(deadline).await?, deadline).await?;
-        throttle.pause().await;
+        pace.throttle.pause().await;
     }
 }
 

@@ -190,7 +190,7 @@ proptest! {
         moving.migrate_all(NAMES[0], &histories[0]);
         let left = if aborted { Usage::default() } else { model.index.usage(BucketId(1)) };
         prop_assert_eq!(moving.index.usage(BucketId(1)), left);
-        prop_assert!(!(aborted && moving.index.reader().forget_batch(u64::MAX).unwrap().is_some()));
+        prop_assert!(!(aborted && moving.index.reader().forget_batch(u64::MAX, 1).unwrap().is_some()));
     }
 }
 

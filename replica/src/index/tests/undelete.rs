@@ -94,7 +94,9 @@ fn what_was_kept_for_long_enough_is_let_go_of() {
     log.apply(&index, 4, delete(&["a"]));
     log.apply(&index, 6, delete(&["b"]));
     assert!(log.effects.released.is_empty());
-    assert!(index.reader().forget_batch(4).unwrap().is_none() && index.reader().forget_batch(5).unwrap().is_some());
+    assert!(
+        index.reader().forget_batch(4, 1).unwrap().is_none() && index.reader().forget_batch(5, 1).unwrap().is_some()
+    );
     log.apply(&index, 20, Command::Forget { before_ms: 5 });
     assert_eq!(log.effects.released, [BlobId(7)]);
     assert_eq!(index.reader().trash(None, 21, 10).unwrap(), [(20, BlobId(7))], "readers get their grace from now on");
@@ -104,6 +106,20 @@ fn what_was_kept_for_long_enough_is_let_go_of() {
     log.apply(&index, 22, Command::Forget { before_ms: 22 });
     assert_eq!(index.kept(), RetainedUsage::default());
     assert_eq!(index.reader().rows().range(KeySpace::Bodies, &[], &[]).count(), 0);
+    sound(&index);
+}
+
+#[test]
+fn a_purge_takes_no_more_objects_than_its_batch_allows() {
+    let (index, mut log) = begun();
+    for now_ms in 2..=12 {
+        log.apply(&index, now_ms, put("a", inline("a")));
+    }
+    assert_eq!(index.kept().objects, 10);
+
+    let before_ms = index.reader().forget_batch(20, 3).unwrap().unwrap();
+    log.apply(&index, 20, Command::Forget { before_ms });
+    assert_eq!(index.kept().objects, 7);
     sound(&index);
 }
 
