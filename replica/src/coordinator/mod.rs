@@ -1,6 +1,7 @@
 //! The operations of the root group's leader. A change that concerns every shard is pushed to the shards' leaders, and
 //! is acknowledged when all of them have committed it.
 
+pub mod agenda;
 mod bucket_settings;
 pub mod buckets;
 mod erasure;
@@ -33,8 +34,8 @@ use tokio::sync::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::format::Format;
-use crate::index::ActiveSplit;
 use crate::index::command::{Command, CommandOutcome, RootCommand};
+use crate::index::{ActiveSplit, Index};
 use crate::member::Member;
 
 /// The path that takes a [`ShardCommand`] and returns its [`CommandOutcome`].
@@ -100,9 +101,12 @@ impl Coordinator {
         *revision = bucket.own_revision().max(*revision);
     }
 
-    /// Forgets the installed revisions of deleted buckets.
-    pub fn retain_installed(&self, exists: impl Fn(BucketId) -> bool) {
-        self.installed.lock().retain(|id, _| exists(*id));
+    /// Forgets the installed revisions of deleted buckets once they are the majority, which spreads the cost of the walk.
+    pub fn prune_installed(&self, root: &Index) {
+        let mut installed = self.installed.lock();
+        if installed.len() > 2 * root.bucket_count() {
+            installed.retain(|id, _| root.stored_bucket(*id).is_some());
+        }
     }
 
     /// Waits until the map lists every shard, and keeps it so until the guard is dropped.

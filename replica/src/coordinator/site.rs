@@ -26,8 +26,8 @@ type SharedQuotas = BTreeMap<BucketId, Quota>;
 /// What this node has given to every shard.
 #[derive(Default)]
 pub(super) struct InstalledSite {
-    /// The [revisions](crate::index::Index::bucket_revisions) at which they had all buckets.
-    revisions: Option<u64>,
+    /// The root group's log index up to which they have all changes of buckets.
+    index: Option<u64>,
     /// The count of the term.
     term: u64,
 }
@@ -116,12 +116,10 @@ pub(super) async fn install_changed(
 ) -> Result<(), CallError> {
     let root = coordinator.member.group(GroupId::ROOT)?;
     let term = root.index().site_term();
-    let revisions = Some(root.index().bucket_revisions());
-    let has_buckets = coordinator.installed_site.lock().revisions == revisions;
-    if !has_buckets {
-        install_buckets(coordinator, shared, deadline).await?;
-        coordinator.installed_site.lock().revisions = revisions;
-    }
+    let since = coordinator.installed_site.lock().index;
+    let changed = root.index().changed_buckets(since);
+    install_buckets(coordinator, changed.buckets, shared, deadline).await?;
+    coordinator.installed_site.lock().index = Some(changed.index);
 
     let has_term = coordinator.installed_site.lock().term >= term.count;
     if !has_term {
@@ -132,8 +130,12 @@ pub(super) async fn install_changed(
     Ok(())
 }
 
-async fn install_buckets(coordinator: &Coordinator, shared: &SharedQuotas, deadline: Instant) -> Result<(), CallError> {
-    let mut changed = coordinator.member.group(GroupId::ROOT)?.index().stored_buckets();
+async fn install_buckets(
+    coordinator: &Coordinator,
+    mut changed: Vec<Arc<Bucket>>,
+    shared: &SharedQuotas,
+    deadline: Instant,
+) -> Result<(), CallError> {
     changed.retain(|bucket| !coordinator.is_installed(bucket));
     let copy = |bucket: &Arc<Bucket>| match bucket.state {
         BucketState::Creating => Bucket { state: BucketState::Active, ..(**bucket).clone() },

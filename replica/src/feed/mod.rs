@@ -107,8 +107,7 @@ impl Feeds {
         let mut members = BTreeSet::new();
         let mut shards = Vec::new();
         for group in self.led() {
-            let mut feeds = group.index().classified_feeds();
-            feeds.quiet_members.truncate(NAMED_MEMBERS_MAX);
+            let feeds = group.index().classified_feeds();
             members.extend(feeds.notable_members.iter().chain(&feeds.quiet_members).copied());
             let all = [feeds.others, feeds.notable_members, feeds.quiet_members].concat();
             shards.extend(self.select(&group, FeedSelection::Of(all)).ok());

@@ -3,7 +3,7 @@
 use std::ops::Bound;
 
 use holdfast_wire::id::{BucketId, BucketName};
-use holdfast_wire::usage::BucketUsage;
+use holdfast_wire::usage::{BucketUsage, Quota};
 
 use super::Index;
 
@@ -18,6 +18,12 @@ impl Index {
         let matching =
             names.skip_while(|name| name.as_str() < prefix).take_while(|name| name.as_str().starts_with(prefix));
         matching.take(limit).cloned().collect()
+    }
+
+    /// Root: the first `limit` quotas, by the name of their bucket.
+    pub fn quotas(&self, limit: usize) -> Vec<(BucketName, Quota)> {
+        let state = self.0.state.read();
+        state.resident.members.quotas.iter().take(limit).map(|(name, quota)| (name.clone(), *quota)).collect()
     }
 
     /// The usage of at most `limit` buckets in this shard, by ID from `first` on.

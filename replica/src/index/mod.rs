@@ -8,6 +8,7 @@ pub mod apply;
 mod batch;
 mod bucket_pages;
 mod bucket_pool;
+mod changed_buckets;
 mod checkpoints;
 mod chunk;
 mod coding;
@@ -180,6 +181,7 @@ struct IndexState {
     progress: ApplyProgress,
     membership: Bytes,
     resident: Resident,
+    bucket_changes: site::ChangeLog,
     local: LocalRecord,
 }
 
@@ -327,6 +329,9 @@ impl Index {
         if resident.identities.is_some() {
             inner.identity_history.lock().push(state.resident.identities.clone());
         }
+        if inner.group == GroupId::ROOT {
+            state.record_bucket_changes(&resident);
+        }
         state.resident.adopt(resident);
         state.local = local;
         if let Some(members) = membership {
@@ -396,12 +401,6 @@ impl Index {
 
     pub fn bucket_named(&self, name: &BucketName) -> Option<Arc<Bucket>> {
         self.0.state.read().resident.bucket_named(name)
-    }
-
-    /// All buckets, sorted by name.
-    pub fn buckets(&self) -> Vec<Arc<Bucket>> {
-        let state = self.0.state.read();
-        state.resident.names.values().filter_map(|id| state.resident.bucket(*id)).collect()
     }
 
     /// The cluster's remotes. Empty in shards.
@@ -541,6 +540,7 @@ impl Index {
             progress: ApplyProgress::default(),
             membership: Bytes::new(),
             resident: Resident::default(),
+            bucket_changes: site::ChangeLog::default(),
             local: LocalRecord::default(),
         };
         self.replace(state, Requests::default(), totals::BlobCount::default().finish(), None)

@@ -107,6 +107,8 @@ impl Index {
         state.local = state.local.replaced(state.progress, BlobCount::default());
         inner.engine.write(batch.chain([state.put_local(inner.group)]).collect(), Durability::Buffered)?;
         state.resident.adopt(resident);
+        // These changes have no log index of their own.
+        state.bucket_changes = super::site::ChangeLog::beginning_at(state.applied_index() + 1);
         Ok(())
     }
 

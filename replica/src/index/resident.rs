@@ -54,6 +54,8 @@ pub struct Resident {
     pub feeds: BTreeMap<BucketId, Feed>,
     /// Those that are not [idle](Feed::is_idle).
     pub active_feeds: BTreeSet<BucketId>,
+    /// All feeds but those of [quiet members](super::feed::ClassifiedFeeds::quiet_members).
+    pub notable_feeds: BTreeSet<BucketId>,
     /// Empty in the root group.
     pub histories: BTreeMap<BucketId, HistoryState>,
     /// Empty in the root group.
@@ -200,6 +202,7 @@ impl Resident {
                 self.names.insert(bucket.name.clone(), id);
                 self.buckets.insert(id, bucket);
             }
+            self.index_feed(id);
         }
         for (id, usage) in changes.usage {
             let before = match usage {
@@ -212,15 +215,11 @@ impl Resident {
             self.replications.set(id, keys);
         }
         for (id, feed) in changes.feeds {
-            if feed.as_ref().is_some_and(|feed| !feed.is_idle()) {
-                self.active_feeds.insert(id);
-            } else {
-                self.active_feeds.remove(&id);
-            }
             match feed {
                 Some(feed) => self.feeds.insert(id, feed),
                 None => self.feeds.remove(&id),
             };
+            self.index_feed(id);
         }
         for (id, history) in changes.histories {
             match history {

@@ -18,6 +18,7 @@ use super::record::{self, ApplyProgress};
 use super::requests::Requests;
 use super::resident::Resident;
 use super::rows::{GroupRows, read};
+use super::site::ChangeLog;
 use super::totals::BlobCount;
 use super::{Applied, Index, IndexError, IndexState};
 use crate::position::Position;
@@ -262,7 +263,9 @@ impl IndexState {
     ) -> Result<Self, IndexError> {
         let rows = GroupRows::new(view, key::generation(group, generation));
         let (progress, membership) = progress(rows)?;
-        Ok(Self { generation, progress, membership, resident: Resident::load(rows)?, local: Default::default() })
+        let resident = Resident::load(rows)?;
+        let bucket_changes = ChangeLog::beginning_at(progress.position.map_or(0, |position| position.index));
+        Ok(Self { generation, progress, membership, resident, bucket_changes, local: Default::default() })
     }
 }
 

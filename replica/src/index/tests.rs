@@ -7,6 +7,7 @@ use super::command::{Command, Envelope};
 use super::engine::MemoryEngine;
 use super::*;
 
+mod agenda;
 mod coding;
 mod cost;
 mod durability;

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::{BucketId, GroupId};
 use holdfast_wire::usage::{Quota, Usage};
 
@@ -37,11 +36,10 @@ impl Host {
             }
         }
         let root = self.group(GroupId::ROOT).ok().filter(|root| root.leads());
-        let buckets = root.map(|root| root.index().stored_buckets()).unwrap_or_default();
-        let bound = |bucket: &Bucket| Some((bucket.name.to_string(), bucket.configuration.quota?));
+        let quotas = root.map(|root| root.index().quotas(NAMED_MAX)).unwrap_or_default();
         BucketMetrics {
             held: named(sums.into_values().filter_map(|(name, usage)| Some((name?, usage))).collect()),
-            quotas: buckets.iter().filter_map(|bucket| bound(bucket)).take(NAMED_MAX).collect(),
+            quotas: quotas.into_iter().map(|(name, quota)| (name.to_string(), quota)).collect(),
             history_bytes,
         }
     }

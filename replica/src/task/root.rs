@@ -16,6 +16,7 @@ use holdfast_wire::id::{BucketId, GroupId};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
+use crate::coordinator::agenda::{BucketAgenda, BucketRound};
 use crate::coordinator::inventory::ShardSurvey;
 use crate::coordinator::{Coordinator, buckets, feed, propose};
 use crate::group::RaftGroup;
@@ -47,6 +48,7 @@ struct RootProgress {
     /// The survey of the shards, while it is under way.
     survey: Option<ShardSurvey>,
     surveyed: bool,
+    agenda: BucketAgenda,
     /// The revision of each bucket that is `Creating`, `Deleting` or not in every shard, and since when.
     unfinished: BTreeMap<BucketId, (u64, Instant)>,
     /// Whether every bucket has been installed in every shard.
@@ -105,13 +107,15 @@ impl RootWorker {
             (self.state.survey, self.state.surveyed) = (None, true);
         }
         self.coordinator.install_term(deadline).await?;
-        // The heartbeats of jobs are log entries too, and must not cause a walk of all buckets.
+        // The heartbeats of jobs are log entries too, and must not repeat a proposal that was refused.
         let buckets_at = (root.index().bucket_revisions(), root.index().remotes().version);
         if self.state.buckets_settled_at != Some(buckets_at) || self.has_listener_left() {
             self.state.buckets_settled_at = None;
-            self.finish_buckets(root, deadline).await?;
-            self.end_listening(root, deadline).await?;
-            self.extend_feeds(root, deadline).await?;
+            let due = self.state.agenda.begin(root.index());
+            self.finish_buckets(root, &due, deadline).await?;
+            self.end_listening(root, &due, deadline).await?;
+            self.extend_feeds(root, &due, deadline).await?;
+            self.state.agenda.settle(root.index(), due, |id| self.state.unfinished.contains_key(&id));
             self.state.buckets_settled_at = self.state.unfinished.is_empty().then_some(buckets_at);
         }
         self.state.settled_at = self.state.unfinished.is_empty().then_some(applied);
@@ -119,8 +123,8 @@ impl RootWorker {
     }
 
     /// Extends the feeds whose needs have changed, or were not met by the release that set them up.
-    async fn extend_feeds(&self, root: &RaftGroup, deadline: Instant) -> Result<(), CallError> {
-        for bucket in root.index().stored_buckets() {
+    async fn extend_feeds(&self, root: &RaftGroup, due: &BucketRound, deadline: Instant) -> Result<(), CallError> {
+        for bucket in stored_buckets(root, due) {
             if bucket.state == BucketState::Active
                 && let Some(extended) = feed::extend(&self.coordinator, &bucket, deadline).await?
             {
@@ -131,16 +135,22 @@ impl RootWorker {
     }
 
     /// Completes interrupted bucket operations. After a change of leader, also installs the buckets that a shard lacks.
-    async fn finish_buckets(&mut self, root: &RaftGroup, deadline: Instant) -> Result<(), CallError> {
-        let (coordinator, state, all) = (&self.coordinator, &mut self.state, root.index().stored_buckets());
+    async fn finish_buckets(
+        &mut self,
+        root: &RaftGroup,
+        due: &BucketRound,
+        deadline: Instant,
+    ) -> Result<(), CallError> {
+        let coordinator = &self.coordinator;
+        let state = &mut self.state;
         let is_finished = |bucket: &Bucket| bucket.state == BucketState::Active && coordinator.is_installed(bucket);
-        coordinator.retain_installed(|id| root.index().stored_bucket(id).is_some());
+        coordinator.prune_installed(root.index());
         state.unfinished.retain(|id, (revision, _)| {
             root.index()
                 .stored_bucket(*id)
                 .is_some_and(|bucket| bucket.own_revision() == *revision && !is_finished(&bucket))
         });
-        for bucket in all {
+        for bucket in stored_buckets(root, due) {
             if bucket.state == BucketState::Active && !state.all_installed && !state.installed.contains(&bucket.id) {
                 buckets::install_everywhere(coordinator, &bucket, deadline).await?;
                 state.installed.insert(bucket.id);
@@ -169,10 +179,10 @@ impl RootWorker {
     }
 
     /// Ends the claims of listeners that were not renewed in time.
-    async fn end_listening(&mut self, root: &RaftGroup, deadline: Instant) -> Result<(), CallError> {
+    async fn end_listening(&mut self, root: &RaftGroup, due: &BucketRound, deadline: Instant) -> Result<(), CallError> {
         let member = &self.coordinator.member;
         let until_ms = |bucket: &Bucket| FeedSettings::of(bucket)?.listen_until_ms;
-        for bucket in root.index().stored_buckets() {
+        for bucket in stored_buckets(root, due) {
             if until_ms(&bucket).is_some_and(|until_ms| until_ms < member.now_ms()) {
                 let change = BucketChange::Feed(FeedChange::EndListening);
                 let command = RootCommand::ChangeBucket { name: bucket.name.clone(), change };
@@ -181,8 +191,7 @@ impl RootWorker {
                 }
             }
         }
-        self.state.listening_until_ms =
-            root.index().stored_buckets().iter().filter_map(|bucket| until_ms(bucket)).min();
+        self.state.listening_until_ms = stored_buckets(root, due).iter().filter_map(|bucket| until_ms(bucket)).min();
         Ok(())
     }
 }
@@ -219,6 +228,11 @@ impl Worker for RootWorker {
         self.layout_applied.notified().await;
         sleep(DEBOUNCE).await;
     }
+}
+
+/// The current records of a round's buckets.
+fn stored_buckets(root: &RaftGroup, due: &BucketRound) -> Vec<Arc<Bucket>> {
+    due.ids.iter().filter_map(|id| root.index().stored_bucket(*id)).collect()
 }
 
 /// The address and version that a live node reports, if they differ from its entry in the layout.

@@ -205,7 +205,7 @@ impl<'a> Draft<'a> {
     }
 
     /// All buckets as they were before the entry, without the term applied.
-    pub fn buckets(&self) -> impl Iterator<Item = &'a Arc<Bucket>> + use<'a> {
+    pub fn buckets(&self) -> impl ExactSizeIterator<Item = &'a Arc<Bucket>> + use<'a> {
         self.resident.buckets.values()
     }
 

@@ -13,11 +13,12 @@ use std::sync::Arc;
 use holdfast_wire::id::BucketId;
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::replication::READER;
-use holdfast_wire::site::SiteMember;
+use holdfast_wire::site::{NAMED_MEMBERS_MAX, SiteMember};
 
 use super::Index;
+use super::resident::Resident;
 
-pub use needs::FeedNeeds;
+pub use needs::{FeedBasis, FeedNeeds};
 pub use record::{Amount, Cursor, Feed, FeedExtent, ReaderId, Readers, StoredChange};
 
 /// A shard's stored feeds, by whether they need metrics.
@@ -25,7 +26,7 @@ pub use record::{Amount, Cursor, Feed, FeedExtent, ReaderId, Readers, StoredChan
 pub struct ClassifiedFeeds {
     /// Those that only replicate a member of a pair of sites, and have work or have had a gap.
     pub notable_members: Vec<BucketId>,
-    /// The other feeds of that kind.
+    /// The first [`NAMED_MEMBERS_MAX`] of the other feeds of that kind.
     pub quiet_members: Vec<BucketId>,
     pub others: Vec<BucketId>,
 }
@@ -65,15 +66,16 @@ impl Index {
         let state = self.0.state.read();
         let resident = &state.resident;
         let mut classified = ClassifiedFeeds::default();
-        for (id, feed) in &resident.feeds {
-            let cursors = &feed.readers.cursors;
-            let is_member = resident.buckets.get(id).is_some_and(|bucket| SiteMember::of(bucket).is_some());
-            match cursors.get(READER).filter(|_| is_member && cursors.len() == 1) {
-                None => classified.others.push(*id),
-                Some(cursor) if feed.is_idle() && cursor.gap.is_none() => classified.quiet_members.push(*id),
-                Some(_) => classified.notable_members.push(*id),
+        for id in &resident.notable_feeds {
+            if resident.member_cursor(*id).is_some() {
+                classified.notable_members.push(*id);
+            } else {
+                classified.others.push(*id);
             }
         }
+
+        let quiet = resident.feeds.keys().filter(|id| !resident.notable_feeds.contains(id));
+        classified.quiet_members = quiet.take(NAMED_MEMBERS_MAX).copied().collect();
         classified
     }
 
@@ -91,6 +93,32 @@ impl Index {
         let behind = resident.buckets.values().filter(|bucket| resident.term.term.is_ahead_of(bucket));
         let ids: BTreeSet<BucketId> = resident.feeds.keys().copied().chain(behind.map(|bucket| bucket.id)).collect();
         ids.into_iter().collect()
+    }
+}
+
+impl Resident {
+    /// Updates the sets of feeds after a change of a bucket or its feed.
+    pub(super) fn index_feed(&mut self, id: BucketId) {
+        let is_active = self.feeds.get(&id).is_some_and(|feed| !feed.is_idle());
+        if is_active {
+            self.active_feeds.insert(id);
+        } else {
+            self.active_feeds.remove(&id);
+        }
+
+        let is_quiet = !is_active && self.member_cursor(id).is_some_and(|cursor| cursor.gap.is_none());
+        if !is_quiet && self.feeds.contains_key(&id) {
+            self.notable_feeds.insert(id);
+        } else {
+            self.notable_feeds.remove(&id);
+        }
+    }
+
+    /// The cursor of a feed that only replicates a member of a pair of sites.
+    fn member_cursor(&self, id: BucketId) -> Option<&Cursor> {
+        let cursors = &self.feeds.get(&id)?.readers.cursors;
+        let is_member = SiteMember::of(self.buckets.get(&id)?).is_some();
+        cursors.get(READER).filter(|_| is_member && cursors.len() == 1)
     }
 }
 

@@ -32,6 +32,12 @@ impl ChangeLog {
         Self { floor, ..Self::default() }
     }
 
+    /// The names that have changed after the entry at `index`; `None` if some may have been forgotten.
+    pub fn names_after(&self, index: u64) -> Option<Vec<&BucketName>> {
+        let later = self.by_index.range((Bound::Excluded(index), Bound::Unbounded));
+        (index >= self.floor).then(|| later.flat_map(|(_, names)| names).collect())
+    }
+
     /// Notes that the entry at `index` has changed, created or removed a bucket of this name.
     pub fn record(&mut self, index: u64, name: BucketName) {
         if let Some(earlier) = self.by_name.insert(name.clone(), index)
@@ -173,5 +179,7 @@ mod tests {
 
         log.record(2 << 20, name(0));
         assert_eq!((log.floor, log.by_name.len()), (3, NAMES_MAX));
+        assert_eq!(log.names_after(2), None);
+        assert_eq!(log.names_after(3).map(|names| names.len()), Some(NAMES_MAX));
     }
 }

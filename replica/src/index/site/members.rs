@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::configuration::Document;
-use holdfast_wire::id::{BucketId, ClusterId};
+use holdfast_wire::id::{BucketId, BucketName, ClusterId};
 use holdfast_wire::replication::{Era, SiteRole};
 use holdfast_wire::site::SiteBucket;
+use holdfast_wire::usage::Quota;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// A member up to this era has eras left for as long as its site is in no later one.
@@ -24,11 +25,14 @@ pub struct MemberIndex {
     pub digest: u64,
     /// It changes with the stored revision of any bucket, member or not.
     pub revisions: u64,
+    /// The quotas of all buckets, members or not.
+    pub quotas: BTreeMap<BucketName, Quota>,
 }
 
 impl MemberIndex {
     pub fn add(&mut self, bucket: &Bucket) {
         self.revisions = self.revisions.wrapping_add(revision_hash(bucket));
+        self.quotas.extend(bucket.configuration.quota.map(|quota| (bucket.name.clone(), quota)));
         let Some(digest) = SiteBucket::digest_of(bucket) else {
             self.others.insert(bucket.id);
             return;
@@ -43,6 +47,7 @@ impl MemberIndex {
 
     pub fn remove(&mut self, bucket: &Bucket) {
         self.revisions = self.revisions.wrapping_sub(revision_hash(bucket));
+        self.quotas.remove(&bucket.name);
         let Some(digest) = SiteBucket::digest_of(bucket) else {
             self.others.remove(&bucket.id);
             return;

@@ -99,6 +99,12 @@ impl Index {
         state.resident.buckets.get(state.resident.names.get(name)?).cloned()
     }
 
+    /// All buckets, sorted by name.
+    pub fn buckets(&self) -> Vec<Arc<Bucket>> {
+        let state = self.0.state.read();
+        state.resident.names.values().filter_map(|id| state.resident.bucket(*id)).collect()
+    }
+
     /// All buckets, sorted by name. Unlike [`buckets`](Self::buckets), it copies no record, so the roles, eras and
     /// revisions of members may be behind the term.
     pub fn stored_buckets(&self) -> Vec<Arc<Bucket>> {

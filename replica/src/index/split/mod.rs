@@ -444,7 +444,8 @@ fn settle(half: &Half, state: IndexState, batch: &mut Vec<Mutation>) -> IndexSta
         *feed = half.share_of(*bucket, feed.clone());
         feed.rows(*bucket).into_iter().for_each(|(suffix, value)| put(&suffix, value));
     }
-    resident.active_feeds = resident.feeds.iter().filter(|(_, feed)| !feed.is_idle()).map(|(id, _)| *id).collect();
+    let feeds: Vec<_> = resident.feeds.keys().copied().collect();
+    feeds.into_iter().for_each(|id| resident.index_feed(id));
     for (bucket, history) in &mut resident.histories {
         *history = half.history_of(*bucket, *history);
         put(&key::bucket(Table::Histories, *bucket), record::encode(&*history));

@@ -21,7 +21,7 @@ pub fn extend(draft: &mut Draft<'_>, name: &BucketName) -> Result<CommandOutcome
         None => return Ok(CommandOutcome::RootRefused(RootRefusal::NoSuchBucket)),
     };
     let Some(mut settings) = FeedSettings::of(&bucket) else { return Ok(CommandOutcome::Bucket(bucket)) };
-    let needs = FeedNeeds::of(&settings, draft.remotes(), draft.root().next_bucket, draft.buckets().count());
+    let needs = FeedNeeds::of(&settings, draft.remotes(), draft.root().next_bucket, draft.buckets().len());
     if !needs.are_met_by(&settings) {
         if needs.start && settings.start.is_none() {
             let era = retired_era(draft, name)?.unwrap_or_default();
