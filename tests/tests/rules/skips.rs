@@ -102,12 +102,15 @@ fn every_test_program_is_run() {
 fn every_suite_of_real_faults_is_in_the_table_of_suites() {
     let suites = suites();
     for suite in SUITES {
-        let expected = format!("$real_faults {}", suite.module);
+        // The upgrade tests have a script of their own, which prints every step.
+        let is_upgrade = suite.module == "upgrade";
+        let expected =
+            if is_upgrade { ".ci/upgrade-test".to_owned() } else { format!("$real_faults {}", suite.module) };
         assert!(suites.iter().any(|(_, command)| *command == expected), ".ci/suites lacks {expected}");
     }
     // `prove` would run nothing for a module that it does not know, and succeed.
     let rows = suites.iter().filter(|(_, command)| command.starts_with("$real_faults "));
-    assert_eq!(rows.count(), SUITES.len());
+    assert_eq!(rows.count(), SUITES.len() - 1);
 }
 
 #[test]
