@@ -5,11 +5,10 @@ Its ports are fixed, so the calling process must have a network of its own (`.ci
 
 import socket
 import subprocess
-import time
-from contextlib import suppress
 from pathlib import Path
 
 import slapd
+from harness.waiting import until
 
 ROOT = slapd.ROOT.parent / "samba"
 DOMAIN = "DC=example,DC=org"
@@ -62,12 +61,17 @@ class Samba:
             # It exits when its standard input is closed.
             command = self.command(*server, *(f"--option={option}" for option in options))
             self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=log, stderr=log)
-        deadline = time.monotonic() + slapd.TIMEOUT
-        while True:
-            with suppress(ConnectionRefusedError), socket.create_connection(("127.0.0.1", 636)):
-                return self
-            assert self.process.poll() is None and time.monotonic() < deadline, self.log.read_text()
-            time.sleep(0.2)
+
+        def listens():
+            assert self.process.poll() is None, f"Samba exited with {self.process.returncode}"
+            with socket.create_connection(("127.0.0.1", 636)):
+                return True
+
+        try:
+            until("Samba listens", listens, slapd.TIMEOUT, interval=0.2, tolerate=(ConnectionRefusedError,))
+        except AssertionError as error:
+            raise AssertionError(f"{error}\n{self.log.read_text()}") from error
+        return self
 
     def __exit__(self, *_):
         self.process.kill()
