@@ -9,6 +9,7 @@ import urllib.request
 
 from clients import BUCKET, Clients, connect
 from engine import docker, run, until
+from harness.processes import NO_RETRIES
 
 # Longest time without a write, whatever happens, in seconds and in usual writes: elections and starts are made of steps that take
 # longer on a machine where writes do.
@@ -70,6 +71,7 @@ class Cluster:
         until("the bucket is there", lambda: self.objects() == [])
         access, secret = self.keys
         env = {"AWS_ENDPOINT_URL": self.endpoint, "AWS_ACCESS_KEY_ID": access, "AWS_SECRET_ACCESS_KEY": secret, "AWS_REGION": "us-east-1"}
+        env |= NO_RETRIES
         sent, back = self.directory / "sent", self.directory / "back"
         sent.write_bytes(os.urandom(20_000_000))
         run("aws", "s3", "cp", str(sent), f"s3://{BUCKET}/a/b", env=env)

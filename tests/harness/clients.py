@@ -10,6 +10,7 @@ from contextlib import closing, suppress
 from dataclasses import dataclass, field
 
 import boto3
+import urllib3
 from botocore import UNSIGNED
 from botocore.auth import S3SigV4Auth
 from botocore.awsrequest import AWSRequest
@@ -47,6 +48,11 @@ def client(
     credentials = dict(zip(names, key or (), strict=False))
     with _SESSION_LOCK:
         return _SESSION.client(service, region, endpoint_url=endpoint, verify=verify, config=config, **credentials)
+
+
+def http_pool() -> urllib3.PoolManager:
+    """The `http_client` for minio-py, whose own pool repeats a request up to five times."""
+    return urllib3.PoolManager(retries=False, timeout=TIMEOUT)
 
 
 @dataclass

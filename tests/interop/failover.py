@@ -7,6 +7,7 @@ the other. Every time runs from the start of a command or request until every se
 import itertools
 import json
 import statistics
+import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
@@ -181,6 +182,8 @@ class Drill:
                 results.pauses.append(application.pause_since(began))
                 self.revoke(new)
         results.acknowledged = len(application.writes)
+        repeated = sum(write.was_refused for write in application.writes)
+        print(f"{sites.title}: {repeated} of {results.acknowledged} writes were repeated", file=sys.stderr)
         for s3 in self.east, self.west:
             for bucket in self.buckets:
                 written = {write.key for write in application.writes if write.bucket == bucket}

@@ -11,7 +11,7 @@ from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 from botocore.exceptions import ClientError
 from fixtures import Test, minio
-from harness.clients import send
+from harness.clients import http_pool, send
 from minio.commonconfig import SnowballObject
 from stores import ACCESS_KEY, ENCRYPTION_KEY, SECRET_KEY, MinIOMode, file_with, run, until
 
@@ -77,7 +77,7 @@ class Extensions(Test):
 
     def test_files_get_the_encryption_of_their_archive_and_count_towards_the_quota(self):
         self.create(self.ours)
-        client = sdk.Minio(f"127.0.0.1:{self.ours.port}", ACCESS_KEY, SECRET_KEY, secure=False)
+        client = sdk.Minio(f"127.0.0.1:{self.ours.port}", ACCESS_KEY, SECRET_KEY, secure=False, http_client=http_pool())
         files = {"ü/a b": b"1", "large": os.urandom(6 << 20)}
         objects = [SnowballObject(name, data=io.BytesIO(data), length=len(data)) for name, data in files.items()]
         client.upload_snowball_objects(self.bucket, objects, sse=sdk.sse.SseS3(), compression=True)
@@ -139,7 +139,7 @@ class Extensions(Test):
     def test_a_user_needs_the_rights_that_minio_asks_for(self):
         self.create(self.ours, {"ann/a": b"1", "bob/a": b"2"})
         self.mc("admin", "user", "add", "root", "ann", "ann-secret")
-        client = sdk.Minio(f"127.0.0.1:{self.ours.port}", "ann", "ann-secret", secure=False, region="us-east-1")
+        client = sdk.Minio(f"127.0.0.1:{self.ours.port}", "ann", "ann-secret", secure=False, region="us-east-1", http_client=http_pool())
 
         def allow(name, effect, actions, resources):
             arns = [f"arn:aws:s3:::{self.bucket}{resource}" for resource in resources]

@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import minio.credentials
 import stores
 from directory import BUCKET, DENIED, UNAVAILABLE, DirectoryTest, SignIn, access, policy
+from harness.clients import http_pool
 from harness.ports import free_port
 from slapd import CONTRACTORS, GROUPS, PEOPLE, SERVICE, SUFFIX, create_certificate, group_dn, password_of, user_dn
 
@@ -17,8 +18,8 @@ class Ldap(DirectoryTest):
     def test_access_follows_the_directory(self):
         slapd = self.slapd()
         holdfast = self.with_directory(slapd, HOLDFAST_LDAP_SYNC_INTERVAL="1s")
-        provider = minio.credentials.LdapIdentityProvider(holdfast.url, "ann", password_of("ann"))
-        client = minio.Minio(f"127.0.0.1:{holdfast.port}", secure=False, region="us-east-1", credentials=provider)
+        provider = minio.credentials.LdapIdentityProvider(holdfast.url, "ann", password_of("ann"), http_client=http_pool())
+        client = minio.Minio(f"127.0.0.1:{holdfast.port}", secure=False, region="us-east-1", credentials=provider, http_client=http_pool())
         self.assertEqual(client.get_object(BUCKET, "object").read(), b"data")
         ann, bob = (SignIn(holdfast, "ANN", password_of("ann")).credentials, self.key(holdfast, "ann")), SignIn(holdfast, "bob").credentials
         self.assertEqual([access(holdfast, each) for each in (*ann, bob)], ["read write", "read write", "read"])

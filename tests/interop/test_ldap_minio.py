@@ -7,6 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import stores
 from directory import DirectoryTest, SignIn, access, policy, status
 from fixtures import mc
+from harness.clients import http_pool
 from minio import MinioAdmin
 from minio.credentials import StaticProvider
 from slapd import CONTRACTORS, group_dn, password_of, user_dn
@@ -38,7 +39,8 @@ def run_script(store):
         run(f"idp ldap accesskey create store {user} --access-key {key} --secret-key {SECRET}", *more)
     run(f"admin user svcacct add store eve --access-key key-of-eve --secret-key {SECRET}")
     # The call that `mc admin policy set` used before 2023.
-    admin = MinioAdmin(endpoint=f"127.0.0.1:{store.port}", credentials=StaticProvider(stores.ACCESS_KEY, stores.SECRET_KEY), secure=False)
+    root = StaticProvider(stores.ACCESS_KEY, stores.SECRET_KEY)
+    admin = MinioAdmin(endpoint=f"127.0.0.1:{store.port}", credentials=root, secure=False, http_client=http_pool())
     admin.policy_set("diagnostics", group=group_dn("writers"))
     run("idp ldap accesskey disable store disabled-key")
     keys = map(json.loads, run("idp ldap accesskey ls store --json --svcacc-only").splitlines())

@@ -3,12 +3,12 @@
 import json
 import os
 import shlex
-import socket
 import subprocess
 import time
 
 import pages
 from engine import ROOT
+from harness.ports import free_port
 from namespace import Skipped, zones
 from release import IMAGE_UNDER_TEST, Release
 
@@ -28,11 +28,6 @@ def start(release, options="", count=3, scheme="http"):
     release.verify()
 
 
-def free_port():
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return listener.getsockname()[1]
-
-
 def first_object(release, _options):
     """The two commands of the install page, then `aws s3 cp`."""
     began = time.monotonic()
@@ -44,7 +39,8 @@ def first_object(release, _options):
     sent = release.namespace.directory / "sent"
     sent.write_bytes(os.urandom(1_000_000))
     upload = pages.adapt(pages.code("aws s3 cp FILE"), {"FILE": "sent"})
-    release.sh(f"{command}\n{upload}\naws s3 cp s3://demo/sent received\ncmp sent received")
+    # The first command may start before its port is forwarded, so it keeps the CLI's retries.
+    release.sh(f"{command}\nexport AWS_MAX_ATTEMPTS=1\n{upload}\naws s3 cp s3://demo/sent received\ncmp sent received")
     seconds = time.monotonic() - began
     release.healthy()
     release.expose()

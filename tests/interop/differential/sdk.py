@@ -29,7 +29,7 @@ def call(name, function, given=PLAIN, probes=()):
     def action(context):
         keys = {"access_key": stores.ACCESS_KEY, "secret_key": stores.SECRET_KEY}
         client = Minio(
-            f"127.0.0.1:{context.store.port}", **keys, secure=False, http_client=urllib3.PoolManager(retries=False)
+            f"127.0.0.1:{context.store.port}", **keys, secure=False, http_client=clients.http_pool()
         )
         client.store = context.store
         try:

@@ -46,11 +46,15 @@ fn put(bucket: &str, key: &str, bytes: usize) -> Call {
     Call::object(Method::PUT, bucket, key).body(vec![b'x'; bytes])
 }
 
-/// The result of a write, after retrying while the server asks for that.
+/// The result of a write. Shards respond with `SlowDown` while they redistribute a quota, so this repeats the write
+/// until then, and prints how often.
 async fn settled(raw: &mut Raw, asked: &Call) -> Result<String, Failure> {
-    for _ in 0..200 {
+    for retries in 0..200 {
         let found = code(&raw.call(asked.clone()).await?);
         if found != "SlowDown" {
+            if retries > 0 {
+                println!("a write got {found} after {retries} retries");
+            }
             return Ok(found);
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -58,13 +62,19 @@ async fn settled(raw: &mut Raw, asked: &Call) -> Result<String, Failure> {
     Err(Failure::new("it never settled"))
 }
 
+/// Waits until a change of usage has reached the shard. Any error that a quota does not explain fails at once.
 async fn until_code(cluster: &Cluster, at: usize, asked: Call, expected: &str) -> Test {
     let probe = || async {
-        let reply = call(cluster, at, asked.clone()).await.map_err(|error| error.to_string())?;
-        let found = code(&reply);
-        if found == expected { Ok(()) } else { Err(format!("{found}, not {expected}")) }
+        match settled(&mut client(cluster, at), &asked).await {
+            Ok(found) if found != expected && matches!(found.as_str(), "200" | "QuotaExceeded") => {
+                Err(format!("{found}, not {expected}"))
+            }
+            result => Ok(result),
+        }
     };
-    Ok(wait::until("the answer", WITHIN, probe).await?)
+
+    let found = wait::until("the answer", WITHIN, probe).await??;
+    must(found == expected, format!("{found}, not {expected}"))
 }
 
 async fn usage(cluster: &Cluster, at: usize, bucket: &str) -> Result<Value, Failure> {

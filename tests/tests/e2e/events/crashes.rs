@@ -35,6 +35,7 @@ async fn storm(cluster: &mut Cluster, kills: usize, splits: usize) -> Test {
     run(cluster, "bucket changes ledger --keep 1d").await?;
     run(cluster, "cluster rebalance pause").await?;
     let mut puller = Puller::from_now(cluster, B, "").await?;
+    puller.expects_faults = true;
     let (load, mut pulled, mut shards) = (Load::start(cluster, B), Vec::new(), SHARDS);
     load.goes_on().await?;
     for kill in 1..=kills {

@@ -25,11 +25,14 @@ pub struct Puller {
     s3: Raw,
     call: Call,
     cursor: String,
+    /// Whether the test has begun to inject faults. Until then, each request is sent once.
+    pub expects_faults: bool,
 }
 
 impl Puller {
     pub async fn from_now(cluster: &Cluster, bucket: &str, prefix: &str) -> Result<Self, Failure> {
-        let mut puller = Self { s3: client(cluster), call: pull(bucket, prefix), cursor: String::new() };
+        let mut puller =
+            Self { s3: client(cluster), call: pull(bucket, prefix), cursor: String::new(), expects_faults: false };
         assert_eq!(puller.next().await?, []);
         Ok(puller)
     }
@@ -50,13 +53,27 @@ impl Puller {
         }
     }
 
-    /// The next page. A request is repeated while the cluster is unavailable.
-    async fn next(&mut self) -> Result<Vec<Record>, Failure> {
+    /// Repeats the request while the cluster is unavailable, and prints how often.
+    async fn request_until_available(&mut self) -> Result<Reply, Failure> {
+        let mut retries = 0_u32;
         let probe = async || match self.request().await {
             Ok(reply) if reply.status != 503 => Ok(reply),
-            other => Err(format!("{other:?}")),
+            other => {
+                retries += 1;
+                Err(format!("{other:?}"))
+            }
         };
         let reply = wait::until("a page of changes", ARRIVES_WITHIN, probe).await?;
+
+        if retries > 0 {
+            println!("a page of changes needed {retries} retries");
+        }
+        Ok(reply)
+    }
+
+    /// The next page.
+    async fn next(&mut self) -> Result<Vec<Record>, Failure> {
+        let reply = if self.expects_faults { self.request_until_available().await? } else { self.request().await? };
         assert_eq!(reply.status, 200, "{}", reply.text());
         let page: Value = serde_json::from_slice(&reply.body)?;
         page["cursor"].as_str().expect("a cursor").clone_into(&mut self.cursor);
@@ -148,6 +165,9 @@ async fn a_cursor_shows_each_change_once_across_a_split_and_a_restart() {
         assert_eq!(by_key(watcher.stop_after(cluster, expected.len()).await?), expected);
         change_all(cluster, Method::DELETE, &mut expected).await?;
         change_all(cluster, Method::PUT, &mut expected).await?;
+        for puller in [&mut eager, &mut late, &mut narrow] {
+            puller.expects_faults = true;
+        }
         run(cluster, "cluster split 1").await?;
         change_all(cluster, Method::PUT, &mut expected).await?;
         pulled.extend(eager.catch_up().await?);

@@ -51,6 +51,7 @@ impl DrillLoad {
         let mut id = number as u64;
         // A write is repeated until it is acknowledged, because one that got a 503 may have taken effect.
         let mut is_repeat = false;
+        let mut unavailable = 0_u32;
         while is_repeat || !self.is_over.get() {
             let (site, s3) = &mut targets[0];
             let key = format!("d{}/client-{number}", id % 8);
@@ -63,11 +64,13 @@ impl DrillLoad {
                     id += NODES as u64;
                 }
                 403 => targets.reverse(),
-                503 => {}
+                503 => unavailable += 1,
                 status => return Err(Failure::new(format!("{site} responded with {status}: {}", reply.text()))),
             }
             tokio::time::sleep(PACE).await;
         }
+
+        println!("--- client {number} repeated {unavailable} writes after a 503");
         Ok(())
     }
 

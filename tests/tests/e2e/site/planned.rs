@@ -72,16 +72,20 @@ async fn the_documented_commands_pair_two_clusters_and_switch_there_and_back() {
 /// Writes new objects until `is_over`, and tries the other site after a 403. Returns those that were acknowledged.
 async fn keep_writing(sites: &Sites, keys: &Keys, is_over: &Cell<bool>) -> Result<Vec<String>, Failure> {
     let (mut clients, mut written) = ([&sites.east, &sites.west].map(|site| site.client_with(keys)), Vec::new());
+    let mut unavailable = 0_u32;
     while !is_over.get() {
         let key = format!("d{0}/{0}", written.len());
         let reply = clients[0].call(put(LOADED, &key, key.clone())).await?;
         match reply.status.as_u16() {
             200 => written.push(key),
             403 => clients.reverse(),
-            status => must(status == 503, format!("a write got {status}: {}", reply.text()))?,
+            503 => unavailable += 1,
+            status => return Err(Failure::new(format!("a write got {status}: {}", reply.text()))),
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
+
+    println!("{} writes were acknowledged, and {unavailable} were repeated after a 503", written.len());
     Ok(written)
 }
 
