@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use holdfast_wire::error::CallError;
+use holdfast_wire::format::BASELINE;
 use holdfast_wire::id::{GroupId, RequestId};
 use holdfast_wire::identity::{Identities, IdentityChange, IdentityRefusal};
 use holdfast_wire::request::{Request, Response, RootRefusal, RootRequest};
@@ -83,6 +84,14 @@ impl Router {
         now: &Identities,
         changes: Vec<IdentityChange>,
     ) -> Result<Response, CallError> {
+        // A leader of the previous release would take a newer record for a policy and commit it, and the upgraded
+        // replicas would then raise their format.
+        let needed = changes.iter().map(IdentityChange::format).fold(BASELINE, u8::max);
+        if needed > BASELINE && !self.reaches_format(needed).await {
+            let reason = format!("this request needs data format {needed}: run `holdfast cluster finalize`");
+            return Err(CallError::Unavailable { reason });
+        }
+
         let request = self.core.request_id();
         let edit = RootRequest::EditIdentities { request, caller, expect: now.version, edits: now.shorten(changes) };
         self.ask_root_leader(edit).await

@@ -14,6 +14,7 @@ mod delete;
 mod deletion;
 mod erasure;
 mod feed;
+mod format;
 mod gather;
 mod group;
 mod handover;

@@ -20,18 +20,14 @@ use holdfast_wire::id::BucketId;
 use holdfast_wire::request::{NotRead, Read, Response};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::timeout;
 
 use crate::admin::{Admin, AdminError, InvalidInput};
 use crate::cluster::OperationError;
 use crate::cluster::status::ClusterStatus;
 use crate::cluster::status::bucket_history::HistoryStatus;
-use crate::cluster::status::format::FormatView;
 use crate::text::timestamp;
 
-/// How long heartbeats may take to show that the cluster has just been bootstrapped or finalized.
-const FORMAT_WAIT: Duration = Duration::from_secs(2);
-const FORMAT_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The status reports the sizes as unknown if the shards take longer than this.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -110,15 +106,7 @@ pub fn window(admin: &Admin, days: u32) -> Result<HistoryWindow, InvalidInput> {
 
 /// Whether the cluster's format allows a history. Until then, nodes may be unable to decode any request about one.
 pub async fn is_available(admin: &Admin) -> bool {
-    let deadline = Instant::now() + FORMAT_WAIT;
-    loop {
-        let format = admin.cluster.view().and_then(|view| FormatView::of(&view));
-        let is_finalized = format.is_some_and(|format| format.current >= REWIND_FORMAT);
-        if is_finalized || Instant::now() >= deadline {
-            return is_finalized;
-        }
-        sleep(FORMAT_POLL_INTERVAL).await;
-    }
+    admin.cluster.router().reaches_format(REWIND_FORMAT).await
 }
 
 /// Changes the window, and returns once every shard has it.

@@ -7,6 +7,7 @@ use holdfast_gateway_iam::root_only;
 use holdfast_replica::plan::targets::SharedZones;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::{BucketChange, Document};
+use holdfast_wire::format::TENANT_FORMAT;
 use holdfast_wire::history::{HistoryChange, HistoryWindow};
 use holdfast_wire::identity::{Identities, IdentityChange, RecordName};
 use holdfast_wire::remote::{Remote, RemoteSetting};
@@ -185,11 +186,17 @@ impl Provisioning<'_> {
     async fn identities(&mut self, spec: &Provision) -> Result<(), AdminError> {
         let (admin, mode, described) = (self.admin, self.mode, parking_lot::Mutex::new(Vec::new()));
         let skipped = parking_lot::Mutex::new(Vec::<String>::new());
+        // An error would keep the nodes from starting, and so from being finalized.
+        let omits_tenants = spec.has_tenants() && !admin.cluster.router().reaches_format(TENANT_FORMAT).await;
+
         let decide = |now: &Identities| {
             let (remaining, user_notes) = without_removed_users(now, spec);
             let (revoked, key_notes): (Vec<&KeyEntry>, Vec<String>) =
                 revoked_keys(admin, now, &remaining.keys).into_iter().unzip();
-            let changes = identity_changes(admin, now, &remaining, &revoked)?;
+            let mut changes = identity_changes(admin, now, &remaining, &revoked)?;
+            if omits_tenants {
+                changes.retain(|change| change.format() < TENANT_FORMAT);
+            }
             *skipped.lock() = [user_notes, key_notes].concat();
             *described.lock() = changes.iter().filter_map(describe).collect();
             Ok(if mode == ApplyMode::Apply { changes } else { Vec::new() })
@@ -199,6 +206,9 @@ impl Provisioning<'_> {
 
         for note in skipped.into_inner() {
             self.note(note);
+        }
+        if omits_tenants {
+            self.note("the tenants are not applied: run `holdfast cluster finalize`, and provision again".to_owned());
         }
         if mode == ApplyMode::Apply {
             let keys = spec.keys.iter().filter_map(|key| Some((key.access_key.as_str(), key.secret_key.as_deref()?)));

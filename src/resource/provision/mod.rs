@@ -100,6 +100,12 @@ impl Provision {
         Ok(spec)
     }
 
+    /// Whether the file limits a tenant, or assigns a user or role to one.
+    fn has_tenants(&self) -> bool {
+        let assigned = self.users.iter().map(|user| &user.tenant).chain(self.roles.iter().map(|role| &role.tenant));
+        !self.tenants.is_empty() || assigned.flatten().any(|tenant| !tenant.is_empty())
+    }
+
     /// Prepares the file for being repeated while it waits for another site. That may take days, and its identities
     /// would undo a revocation.
     pub fn drop_identities(&mut self) {

@@ -3,6 +3,7 @@
 mod body;
 mod bucket;
 mod delete;
+mod identities;
 mod list;
 mod loopback;
 mod node_list;

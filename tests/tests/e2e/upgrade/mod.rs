@@ -180,3 +180,31 @@ async fn a_key_that_the_previous_release_has_removed_is_not_provisioned_again() 
     let keys = site.run("key list").await?;
     must(!keys.contains("ANN"), keys)
 }
+
+/// The previous release would store a tenant's records as policies, and has no check of the format.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "`make prove` and the suite `upgrade` run it: it needs the previous release"]
+async fn tenants_neither_stop_nor_finalize_an_upgrade() -> Test {
+    let programs = Programs::find()?;
+    let mut site = programs.start_previous("east", three_nodes()).await?;
+    let file = site.cluster.dir().join("provision.toml");
+    std::fs::write(&file, "[[users]]\nname = 'ann'\ntenant = 'shop'\n")?;
+
+    site.cluster.node(0).env.push(("HOLDFAST_PROVISION".to_owned(), file.display().to_string()));
+    replace_node(&mut site, 0, &programs.current).await?;
+    must(site.run("user list").await?.contains("ann"), "the user was not provisioned")?;
+
+    site.cluster.transfer(0, "n2", 0).await?;
+    let (code, output) = site.attempt("tenant limit shop --requests 5").await?;
+    must(code != Some(0) && output.contains("holdfast cluster finalize"), output)?;
+
+    site.cluster.node(0).env.pop();
+    replace_node(&mut site, 0, &programs.previous).await?;
+    replace_nodes(&mut site, &programs.current).await?;
+    let output = site.run("provision provision.toml").await?;
+    must(output.contains("the tenants are not applied"), output)?;
+
+    finalize::succeeds(&site).await?;
+    let output = site.run("provision provision.toml").await?;
+    must(output.contains("tenant of ann"), output)
+}
