@@ -37,8 +37,7 @@ impl BackupDraft {
             let now = name_of(seams.clock.unix_millis());
             let is_shared = files.iter().any(|(path, _)| path.starts_with(&directory) && *path != claim);
             let is_overtaken = files.iter().any(|(path, _)| {
-                let later = manifest::backup_at(path).filter(|other| *other > name.as_str() && *other <= now.as_str());
-                later.is_some_and(|later| *path == Manifest::path(later))
+                manifest::finished_at(path).is_some_and(|other| other > name.as_str() && other <= now.as_str())
             });
             if !is_shared && !is_overtaken {
                 return Ok(Self { name, created_ms, claim });
@@ -60,7 +59,9 @@ impl BackupDraft {
 
     /// Deletes the files of a run that has failed. The claim goes last, because another run may then take the name.
     pub async fn discard(&self, store: &dyn BackupStore) -> Result<(), BackupError> {
-        store.remove(&Manifest::path(&self.name)).await?;
+        for path in Manifest::paths(&self.name) {
+            store.remove(&path).await?;
+        }
         for (path, _) in store.list(&manifest::directory(&self.name)).await? {
             if claimed_for(&path).is_none() {
                 store.remove(&path).await?;
@@ -83,7 +84,7 @@ pub async fn delete(store: &dyn BackupStore, name: &str) -> Result<(), BackupErr
     let files = store.list(&manifest::directory(name)).await?;
     let (claims, others): (Vec<_>, Vec<_>) =
         files.into_iter().map(|(path, _)| path).partition(|path| claimed_for(path).is_some());
-    for path in claims.into_iter().chain([Manifest::path(name)]).chain(others) {
+    for path in claims.into_iter().chain(Manifest::paths(name)).chain(others) {
         store.remove(&path).await?;
     }
     Ok(())

@@ -60,22 +60,28 @@ impl Manifest {
         self.groups.iter().fold((0, 0), |(count, bytes), group| (count + group.blobs, bytes + group.blob_bytes))
     }
 
-    pub fn path(name: &str) -> String {
-        format!("backups/{name}/manifest.json")
+    /// The paths for the manifest of a complete and of an incomplete backup. Release 0.2.0 ignores `missing_objects`
+    /// and knows only the first path, so it takes an incomplete backup for unfinished, and never for complete.
+    pub fn paths(name: &str) -> [String; 2] {
+        ["manifest.json", "incomplete.json"].map(|file| format!("{}{file}", directory(name)))
     }
 
     /// Writes the manifest, which commits the backup.
     pub async fn save(&self, store: &dyn BackupStore) -> Result<(), BackupError> {
         let bytes = serde_json::to_vec_pretty(self).expect("a manifest is always serializable");
-        Ok(store.put(&Self::path(&self.name), bytes.into()).await?)
+        let [complete, incomplete] = Self::paths(&self.name);
+        let path = if self.missing_objects == 0 { complete } else { incomplete };
+        Ok(store.put(&path, bytes.into()).await?)
     }
 
     /// Reads the manifest of the named backup.
     pub async fn load(store: &dyn BackupStore, name: &str) -> Result<Self, BackupError> {
-        let path = Self::path(name);
-        let bytes = whole(store, &path).await?.ok_or_else(|| BackupError::NoSuchBackup(name.to_owned()))?;
-        let manifest: Option<Self> = serde_json::from_slice(&bytes).ok();
-        manifest.filter(|it| it.is_valid_for(name)).ok_or_else(|| BackupError::Manifest { name: name.to_owned() })
+        for path in Self::paths(name) {
+            let Some(bytes) = whole(store, &path).await? else { continue };
+            let manifest = serde_json::from_slice::<Self>(&bytes).ok().filter(|it| it.is_valid_for(name));
+            return manifest.ok_or_else(|| BackupError::Manifest { name: name.to_owned(), path });
+        }
+        Err(BackupError::NoSuchBackup(name.to_owned()))
     }
 
     /// A manifest has no checksum. A damaged name or group ID would lead to intact rows, but to the wrong ones.
@@ -93,6 +99,11 @@ pub fn directory(name: &str) -> String {
 /// The backup in whose directory this path is, if any.
 pub fn backup_at(path: &str) -> Option<&str> {
     Some(path.strip_prefix(BACKUPS)?.split_once('/')?.0)
+}
+
+/// The backup whose manifest has this path, if any.
+pub fn finished_at(path: &str) -> Option<&str> {
+    backup_at(path).filter(|name| Manifest::paths(name).iter().any(|manifest| manifest == path))
 }
 
 /// The group whose rows have this path, if any.
@@ -159,7 +170,7 @@ pub async fn list(store: &dyn BackupStore) -> Result<Vec<Manifest>, BackupError>
 async fn load_all(store: &dyn BackupStore) -> Result<Vec<Manifest>, BackupError> {
     let mut manifests = Vec::new();
     for (path, _) in store.list("backups/").await? {
-        if let Some(name) = path.strip_prefix("backups/").and_then(|path| path.strip_suffix("/manifest.json")) {
+        if let Some(name) = finished_at(&path) {
             manifests.push(Manifest::load(store, name).await?);
         }
     }

@@ -8,6 +8,7 @@
 //! backups/<name>/group-<id>            a group's rows: chunks as the admin API streams them
 //! backups/<name>/missing               the objects that could not be saved, if any
 //! backups/<name>/manifest.json         written last; commits the backup
+//! backups/<name>/incomplete.json       takes the place of manifest.json if objects are missing
 //! deleting/<random>                    announces files that a prune is about to delete
 //! spare/<32 hex>/<random>              a blob that was needed while its file was announced
 //! damaged/<path>                       empty; marks a blob's file that failed verification
@@ -105,11 +106,11 @@ pub enum BackupError {
     #[error("there is no backup in {0}")]
     Empty(String),
     #[error(
-        "backups/{name}/manifest.json: the file is not a manifest of a known version. Unless a newer release wrote it, \
+        "{path}: the file is not a manifest of a known version. Unless a newer release wrote it, \
          it is damaged: delete that backup with `holdfast backup remove LOCATION {name}`. The others can still be \
          verified and restored by name"
     )]
-    Manifest { name: String },
+    Manifest { name: String, path: String },
     /// The data directory is in use.
     #[error(transparent)]
     Lock(#[from] LockError),

@@ -155,7 +155,7 @@ async fn collect(
 
     for (name, files) in listing {
         let mut unlisted: BTreeSet<u32> = files.keys().filter_map(|path| manifest::group_at(path)).collect();
-        if files.contains_key(&Manifest::path(name)) {
+        if files.keys().any(|path| manifest::finished_at(path).is_some()) {
             for group in Manifest::load(store, name).await?.groups {
                 unlisted.remove(&group.id);
                 if let Err(error) = referenced.extend_from_rows(name, group.id, &bar).await {

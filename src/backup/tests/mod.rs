@@ -156,6 +156,25 @@ async fn only_what_the_cluster_calls_lost_is_lost_and_an_outage_makes_no_backup(
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_incomplete_backup_is_unfinished_only_for_the_previous_release() {
+    let store = &MemoryStore::new(1).await;
+    let complete = back_up(store, &FakeCluster::of([1])).await.unwrap().manifest;
+    let damaged = FakeCluster { failing: [(0, Some(MissingCause::Lost))].into(), ..FakeCluster::of(0..4) };
+    let incomplete = back_up(store, &damaged).await.unwrap().manifest;
+
+    // Release 0.2.0 recognizes a finished backup by this file.
+    for (backup, is_recognized) in [(&complete, true), (&incomplete, false)] {
+        let file = store.read(&format!("backups/{}/manifest.json", backup.name)).await.unwrap();
+        assert_eq!(file.is_some(), is_recognized);
+    }
+    assert_eq!(list(store).await.unwrap(), [complete, incomplete.clone()]);
+    assert!(prune(store).await.unwrap().unfinished.is_empty());
+
+    remove(store, &BackupSelection::Named(vec![incomplete.name.clone()]), &store.seams).await.unwrap();
+    assert_eq!(store.list(&manifest::directory(&incomplete.name)).await.unwrap(), []);
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_marker_of_an_earlier_release_blocks_backups_only_for_some_hours() {
     let store = &MemoryStore::new(1).await;
     store.put("removing", Bytes::new()).await.unwrap();
@@ -174,7 +193,7 @@ async fn a_manifest_that_leads_to_the_wrong_rows_costs_no_blob() {
     let renamed = Manifest { name: "another".to_owned(), ..intact.clone() };
     let repeated = Manifest { groups: vec![intact.groups[0].clone(); 2], ..intact.clone() };
     for damaged in [renamed, repeated] {
-        store.put(&Manifest::path(&intact.name), serde_json::to_vec(&damaged).unwrap().into()).await.unwrap();
+        store.put(&Manifest::paths(&intact.name)[0], serde_json::to_vec(&damaged).unwrap().into()).await.unwrap();
         assert!(matches!(verify(store, None, 0.0, &store.seams).await, Err(BackupError::Manifest { .. })));
         assert!(prune(store).await.unwrap_err().to_string().contains("backup remove"));
     }
