@@ -16,6 +16,7 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::bucket_query::BucketQuery;
 use holdfast_wire::configuration::{BucketChange, Versioning};
 use holdfast_wire::feed::FeedRefusal;
+use holdfast_wire::format::EARLY_SPLIT_FORMAT;
 use holdfast_wire::id::BucketName;
 use holdfast_wire::placement::Placement;
 use holdfast_wire::request::RootRefusal;
@@ -82,6 +83,7 @@ pub async fn create(s3: &S3Service, mut req: S3Request<CreateBucketInput>) -> S3
     }
     let tags = tags::of_bucket(configuration.tags.unwrap_or_default())?;
     let Some(owner) = requester(&req.extensions) else { return Err(s3_error!(AccessDenied)) };
+    check_renames_tag(s3, &tags).await?;
     let owner = if minio.is_some() { ACCOUNT.to_owned() } else { owner };
     let parties = AclOwners { owner: &owner, bucket: &owner, object: false };
     let said = acl_request!(bucket input);
@@ -236,10 +238,27 @@ pub async fn put_tagging(
     let input = req.input;
     let tags = tags::of_bucket(input.tagging.tag_set)?;
     let bucket = s3.bucket_now(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
+    // Provisioning or a migration may have stored the tag, and clients write back the tags that they read.
+    if bucket.states_renames().is_none() {
+        check_renames_tag(s3, &tags).await?;
+    }
+
     s3.router.change_bucket(bucket.name.clone(), BucketChange::Tags(tags)).await.map_err(of_route)?;
     let mut response = S3Response::new(PutBucketTaggingOutput {});
     response.extensions.insert(ResponseStatus(StatusCode::NO_CONTENT));
     Ok(response)
+}
+
+/// Refuses [`Bucket::RENAMES_TAG`] until the cluster is finalized, because release 0.2.0 refuses tag sets that have it.
+async fn check_renames_tag(s3: &S3Service, tags: &[(String, String)]) -> S3Result<()> {
+    let tag = Bucket::RENAMES_TAG;
+    if tags.iter().any(|(name, _)| name == tag) && !s3.router.reaches_format(EARLY_SPLIT_FORMAT).await {
+        return Err(s3_error!(
+            InvalidTag,
+            "The tag {tag} needs data format {EARLY_SPLIT_FORMAT}: run `holdfast cluster finalize`"
+        ));
+    }
+    Ok(())
 }
 
 pub async fn delete_tagging(

@@ -208,3 +208,32 @@ async fn tenants_neither_stop_nor_finalize_an_upgrade() -> Test {
     let output = site.run("provision provision.toml").await?;
     must(output.contains("tenant of ann"), output)
 }
+
+/// The previous release refuses every tag set that has this tag.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "`make prove` and the suite `upgrade` run it: it needs the previous release"]
+async fn the_renames_tag_is_refused_until_the_upgrade_is_finalized() -> Test {
+    const TAG: &str = "<Tag><Key>holdfast.renames</Key><Value>true</Value></Tag>";
+
+    let programs = Programs::find()?;
+    let mut site = programs.start_previous("east", Options { nodes: 1, ..three_nodes() }).await?;
+    replace_nodes(&mut site, &programs.current).await?;
+    done(&mut site.client(), Call::bucket(Method::PUT, "existing")).await?;
+
+    let tagging = format!("<Tagging><TagSet>{TAG}</TagSet></Tagging>");
+    let configuration = format!("<CreateBucketConfiguration><Tags>{TAG}</Tags></CreateBucketConfiguration>");
+    let calls = [
+        Call::bucket(Method::PUT, "existing").query("tagging", "").body(tagging),
+        Call::bucket(Method::PUT, "created").body(configuration),
+    ];
+    for call in calls.clone() {
+        let reply = site.client().call(call).await?;
+        must(reply.status == 400 && reply.text().contains("holdfast cluster finalize"), reply.text())?;
+    }
+
+    finalize::succeeds(&site).await?;
+    for call in calls {
+        done(&mut site.client(), call).await?;
+    }
+    Ok(())
+}
