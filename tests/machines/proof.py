@@ -1,7 +1,7 @@
 """Four machines with six disks each run 4+2 under load. They lose a disk and then a machine, and both are replaced. A
 backup is then restored onto twelve small disks. Every acknowledged write must survive each step.
 
-Usage: proof.py BINARY [--mebibytes N] [--keep FOLDER]
+Usage: proof.py BINARY [--disks N] [--mebibytes N] [--keep FOLDER]
 """
 
 import argparse
@@ -15,7 +15,6 @@ from lab import MIB, Machine
 from load import Load, Objects
 
 DISK, SMALL_DISK = 2048 * MIB, 384 * MIB
-SHARDS = 24
 WITHIN = 300
 
 
@@ -29,6 +28,10 @@ def verify(step, objects):
     began = time.monotonic()
     objects.counts["succeeded"] = objects.verify()
     report(step, time.monotonic() - began, objects)
+
+
+def disk_count(cluster):
+    return sum(len(machine.disks) for machine in cluster.machines)
 
 
 def lose_a_disk(cluster, objects, machine, disk):
@@ -49,9 +52,12 @@ def lose_a_disk(cluster, objects, machine, disk):
 
 
 def lose_a_machine(cluster, objects, machine):
+    lost = len(machine.disks) + 1
+    survivors = disk_count(cluster) - lost
+
     def serves(status):
         alive = {node["id"] for node in status["nodes"] if node["alive"]}
-        return len(alive) == 17 and all(group["leader"] in alive for group in status["groups"])
+        return len(alive) == survivors and all(group["leader"] in alive for group in status["groups"])
 
     with Load(objects):
         time.sleep(2)
@@ -59,12 +65,12 @@ def lose_a_machine(cluster, objects, machine):
         for disk in machine.disks:
             disk.fail()
         report("a machine fails, until every shard has a leader", cluster.until("leaders", 60, serves), objects)
-    verify("read everything without seven disks", objects)
+    verify(f"read everything without {lost} disks", objects)
 
 
 def replace(cluster, objects, machine, disk):
     def is_complete(status):
-        return is_ok(status) and sum(node["alive"] for node in status["nodes"]) == 24
+        return is_ok(status) and sum(node["alive"] for node in status["nodes"]) == disk_count(cluster)
 
     with Load(objects):
         for failed in [disk, *machine.disks]:
@@ -109,14 +115,15 @@ def restore(binary, machines, objects, backup):
     print(f"\n{objects.stored_bytes() // MIB} MiB of objects use {used // MIB} MiB of twelve disks of {SMALL_DISK // MIB} MiB.")
 
 
-def prove(binary, folder, mebibytes):
+def prove(binary, folder, disks, mebibytes):
     machines = [Machine(number, folder) for number in range(1, 5)]
     for machine in machines:
-        machine.equip("disk", 6, DISK)
+        machine.equip("disk", disks, DISK)
     objects = Objects(machines, ROOT)
     print("| step | seconds | requests | failed |\n|---|---|---|---|")
-    cluster = Cluster(binary, machines, shards=SHARDS, replace_after="20s", erasure_delay=5)
-    report("start 24 nodes", cluster.until("a new cluster", WITHIN, is_ok), objects)
+    nodes = len(machines) * disks
+    cluster = Cluster(binary, machines, shards=nodes, replace_after="20s", erasure_delay=5)
+    report(f"start {nodes} nodes", cluster.until("a new cluster", WITHIN, is_ok), objects)
     cluster.command("cluster", "erasure", "on", "--yes")
     cluster.until("erasure coding", WITHIN, is_coded)
     objects.fill(mebibytes, MIB)
@@ -138,12 +145,13 @@ def prove(binary, folder, mebibytes):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binary", type=lambda path: Path(path).resolve())
+    parser.add_argument("--disks", type=int, choices=range(3, 7), default=6, help="the number of disks in each machine")
     parser.add_argument("--mebibytes", type=int, default=400, help="the number of objects of 1 MiB that are stored first")
     parser.add_argument("--keep", type=Path, help="a folder that receives the machines' logs")
     arguments = parser.parse_args()
     lab.isolate()
     with lab.workspace(arguments.keep) as folder:
-        prove(arguments.binary, folder, arguments.mebibytes)
+        prove(arguments.binary, folder, arguments.disks, arguments.mebibytes)
 
 
 if __name__ == "__main__":
