@@ -7,6 +7,7 @@ use holdfast_gateway_iam::policy::review::review;
 use holdfast_gateway_iam::policy::{Policy, PolicyKind, value};
 use holdfast_gateway_iam::records;
 use holdfast_gateway_iam::records::details::Details;
+use holdfast_replica::file::blocking;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::bucket_query::{BucketDetail, BucketFilter, BucketPage, BucketQuery};
 use holdfast_wire::configuration::Document;
@@ -207,7 +208,9 @@ pub async fn check_page(admin: &Admin, after: Option<BucketName>) -> Result<Buck
     let detail = BucketDetail::Only(vec![Document::Policy]);
     let page = admin.bucket_page(BucketFilter::Having(Document::Policy), detail, after);
     let (now, page) = tokio::try_join!(admin.identities(), page)?;
-    Ok(page_findings(&now, page, is_first))
+
+    // Parsing a whole page of policies would delay heartbeats.
+    Ok(blocking(|| page_findings(&now, page, is_first)))
 }
 
 /// The first page begins with the policies of identities, and the last one ends with the unreadable records.
@@ -253,10 +256,11 @@ fn possible_findings(bucket: &Bucket) -> Vec<PossibleFinding> {
 async fn open_bucket_policies(admin: &Admin, now: &Identities) -> Option<Vec<String>> {
     let accepted = records::accepted(now).unwrap_or_default();
     let mut query = BucketQuery::from(BucketFilter::Having(Document::Policy));
+    let derive = |bucket: &Bucket| blocking(|| possible_findings(bucket));
     let mut open = Vec::new();
     loop {
         let router = admin.cluster.router();
-        let page = admin.policy_reviews.page(router, &query, &[Document::Policy], possible_findings).await.ok()?;
+        let page = admin.policy_reviews.page(router, &query, &[Document::Policy], derive).await.ok()?;
         for (bucket, possible) in &page.buckets {
             let is_open = |it: &PossibleFinding| {
                 !accepted.contains(&it.fingerprint)
@@ -275,7 +279,8 @@ async fn open_bucket_policies(admin: &Admin, now: &Identities) -> Option<Vec<Str
 /// What `cluster status` says while findings are neither fixed nor accepted.
 pub async fn reminder(admin: &Admin) -> Option<String> {
     let now = admin.identities().await.ok()?;
-    let mut open: Vec<String> = findings(&now).into_iter().filter(|it| !it.accepted).map(|it| it.policy).collect();
+    let found = blocking(|| findings(&now));
+    let mut open: Vec<String> = found.into_iter().filter(|it| !it.accepted).map(|it| it.policy).collect();
     open.dedup();
     open.extend(open_bucket_policies(admin, &now).await?);
 
