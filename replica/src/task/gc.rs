@@ -43,7 +43,7 @@ const PURGE_TIME_BUDGET: Duration = Duration::from_secs(10);
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How fast deleted objects are purged.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct PurgePace {
     /// The number of objects in one command. The shard's reads and writes wait while it is applied.
     pub batch_objects: usize,
@@ -116,6 +116,18 @@ pub struct GcState {
     is_behind: bool,
 }
 
+impl GcState {
+    fn pace(&self, short_of_space: bool) -> PurgePace {
+        if short_of_space || self.is_behind { PurgePace::URGENT } else { PurgePace::GENTLE }
+    }
+
+    /// The time budget lets other groups take a turn. It must not limit the rate, or a busy shard would outrun it.
+    fn end_round(&mut self, elapsed: Duration) -> Next {
+        self.is_behind = elapsed >= PURGE_TIME_BUDGET;
+        if self.is_behind { Next::Now } else { Next::Interval }
+    }
+}
+
 impl Worker for GarbageCollector {
     const NAME: &'static str = "gc";
 
@@ -136,7 +148,7 @@ impl Worker for GarbageCollector {
         let rescans = self.state.round.is_multiple_of(ROUNDS_PER_RESCAN);
         let began = Instant::now();
         let (now_ms, short_of_space) = (member.now_ms(), full || self.a_peer_is_full());
-        let pace = if short_of_space || self.state.is_behind { PurgePace::URGENT } else { PurgePace::GENTLE };
+        let pace = self.state.pace(short_of_space);
         for group in member.groups() {
             let applied = group.applied();
             if rescans && let Err(error) = rewind_trash(&group, now_ms) {
@@ -154,9 +166,7 @@ impl Worker for GarbageCollector {
         if let Err(error) = undelete_budget::enforce(&self.custody, until, pace, activity).await {
             activity.failed(error);
         }
-        // The time budget lets other groups take a turn. It must not limit the rate, or a busy shard would outrun it.
-        self.state.is_behind = began.elapsed() >= PURGE_TIME_BUDGET;
-        if self.state.is_behind { Next::Now } else { Next::Interval }
+        self.state.end_round(began.elapsed())
     }
 
     /// Resolves when this node's disk is full, or that of a voter in a group that it leads.
@@ -322,4 +332,22 @@ impl GarbageCollector {
 fn rewind_trash(group: &RaftGroup, now_ms: u64) -> Result<(), IndexError> {
     let from = (now_ms.saturating_sub(RESCAN_MS), BlobId(0));
     if group.index().trash_cursor()? > Some(from) { group.index().save_trash_cursor(from) } else { Ok(()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_purge_is_urgent_only_while_it_is_behind_or_space_is_short() {
+        let mut state = GcState::default();
+        assert_eq!(state.pace(false), PurgePace::GENTLE);
+        assert_eq!(state.pace(true), PurgePace::URGENT);
+
+        assert_eq!(state.end_round(PURGE_TIME_BUDGET), Next::Now);
+        assert_eq!(state.pace(false), PurgePace::URGENT);
+
+        assert_eq!(state.end_round(PURGE_TIME_BUDGET - Duration::from_millis(1)), Next::Interval);
+        assert_eq!(state.pace(false), PurgePace::GENTLE);
+    }
 }
