@@ -108,6 +108,22 @@ impl Admin {
         self.root.as_deref()
     }
 
+    /// Whether the cluster has at least `format`. Fails while missing heartbeats leave that unknown.
+    pub async fn has_format(&self, format: u8) -> Result<bool, AdminError> {
+        if self.cluster.known_view()?.has_format(format) {
+            return Ok(true);
+        }
+
+        // The root group's response shows that it is bootstrapped. Heartbeats that are sent later have its format.
+        self.identities().await?;
+        if self.cluster.router().reaches_format(format).await {
+            return Ok(true);
+        }
+
+        self.cluster.require_quorum(GroupId::ROOT)?;
+        Ok(false)
+    }
+
     /// All buckets with all their documents. Whatever runs often asks for less.
     pub async fn buckets(&self) -> Result<Vec<Bucket>, AdminError> {
         self.select_buckets(BucketFilter::All, BucketDetail::Whole).await

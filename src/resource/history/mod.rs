@@ -105,13 +105,13 @@ pub fn window(admin: &Admin, days: u32) -> Result<HistoryWindow, InvalidInput> {
 }
 
 /// Whether the cluster's format allows a history. Until then, nodes may be unable to decode any request about one.
-pub async fn is_available(admin: &Admin) -> bool {
-    admin.cluster.router().reaches_format(REWIND_FORMAT).await
+pub async fn is_available(admin: &Admin) -> Result<bool, AdminError> {
+    admin.has_format(REWIND_FORMAT).await
 }
 
 /// Changes the window, and returns once every shard has it.
 pub async fn change(admin: &Admin, name: &str, change: HistoryChange) -> Result<Bucket, AdminError> {
-    if !is_available(admin).await {
+    if !is_available(admin).await? {
         return Err(AdminError::conflict(HistoryError::NotFinalized));
     }
     admin.change_bucket(name, BucketChange::History(change)).await

@@ -187,7 +187,7 @@ impl Provisioning<'_> {
         let (admin, mode, described) = (self.admin, self.mode, parking_lot::Mutex::new(Vec::new()));
         let skipped = parking_lot::Mutex::new(Vec::<String>::new());
         // An error would keep the nodes from starting, and so from being finalized.
-        let omits_tenants = spec.has_tenants() && !admin.cluster.router().reaches_format(TENANT_FORMAT).await;
+        let omits_tenants = spec.has_tenants() && !admin.has_format(TENANT_FORMAT).await?;
 
         let decide = |now: &Identities| {
             let (remaining, user_notes) = without_removed_users(now, spec);
@@ -314,7 +314,7 @@ impl Provisioning<'_> {
             Some(_) | None => {}
         }
         // An error would keep the nodes from starting, and so from being finalized.
-        if !history::is_available(self.admin).await {
+        if !history::is_available(self.admin).await? {
             self.note(format!("bucket {name} has no history: run `holdfast cluster finalize`, and provision again"));
             return Ok(());
         }
