@@ -14,14 +14,13 @@ use holdfast_wire::seam::{Accepted, Connection, Listener};
 use holdfast_wire::transport::LogThrottle;
 use parking_lot::RwLock;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
-use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tokio_rustls::LazyConfigAcceptor;
 
-use super::LARGE_WRITES;
 use super::algorithms::ServerConfigs;
 use super::explain::explain;
 use super::read_ahead::{BatchedTls, ReadAhead};
+use super::{CLIENT_WRITE_MAX, WRITE_MAX};
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The first byte of every TLS connection (RFC 8446, section 5.1). The peer protocol starts with a letter.
@@ -35,8 +34,8 @@ pub struct Acceptor {
     explain: fn(&io::Error) -> Option<String>,
     /// Whether connections that do not start with a TLS handshake are served as they are.
     allows_plaintext: bool,
-    /// The permits for large writes, if its connections need one.
-    large_writes: Option<Arc<Semaphore>>,
+    /// The most bytes that a connection encrypts for one system call.
+    write_max: usize,
     current: RwLock<ServerConfigs>,
     complaints: LogThrottle,
 }
@@ -47,7 +46,7 @@ impl Acceptor {
         Self {
             purpose: "clients",
             loud: false,
-            large_writes: Some(Arc::new(Semaphore::new(LARGE_WRITES))),
+            write_max: CLIENT_WRITE_MAX,
             ..Self::for_peers(configs, explain, false)
         }
     }
@@ -60,7 +59,7 @@ impl Acceptor {
     ) -> Self {
         let current = RwLock::new(configs);
         let complaints = LogThrottle::default();
-        Self { purpose: "peers", loud: true, explain, allows_plaintext, large_writes: None, current, complaints }
+        Self { purpose: "peers", loud: true, explain, allows_plaintext, write_max: WRITE_MAX, current, complaints }
     }
 
     /// Uses `configs` for new connections.
@@ -83,7 +82,7 @@ impl Acceptor {
         let started = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), socket).await?;
         let config = self.current.read().for_client(&started.client_hello());
         let stream = started.into_stream(config).await?;
-        Ok(Box::new(BatchedTls::new(stream.into(), self.large_writes.clone())))
+        Ok(Box::new(BatchedTls::new(stream.into(), self.write_max)))
     }
 
     fn failed(&self, from: SocketAddr, error: &io::Error) {

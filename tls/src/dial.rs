@@ -21,7 +21,7 @@ use tokio_rustls::TlsConnector;
 use super::bundles::CaBundles;
 use super::explain::explain;
 use super::read_ahead::{BatchedTls, ReadAhead};
-use super::{CertificateMaterial, Sources, TlsError, client_builder, provider, system_authorities};
+use super::{CertificateMaterial, Sources, TlsError, WRITE_MAX, client_builder, provider, system_authorities};
 
 /// The trusted CAs and client certificate for outgoing connections. They can be replaced at run time.
 pub struct Dialer {
@@ -76,7 +76,7 @@ impl Dialer {
         let connector = TlsConnector::from(self.current.read().clone());
         let socket = ReadAhead::new(stream);
         let stream = connector.connect(name, socket).await?;
-        Ok(BatchedTls::new(stream.into(), None))
+        Ok(BatchedTls::new(stream.into(), WRITE_MAX))
     }
 
     /// Uses `config` for new connections.

@@ -50,12 +50,10 @@ pub use trust::{authorities, system_authorities};
 
 const VERSIONS: &[&SupportedProtocolVersion] = &[&TLS13, &TLS12];
 
-/// The most bytes that a connection encrypts for one system call.
+/// The most bytes that a connection to a peer or another server encrypts for one system call.
 const WRITE_MAX: usize = 128 << 10;
-/// The same for a client's connection without a permit. Thousands of slow clients may each leave this much unsent.
+/// The same for a client's connection. Thousands of slow clients may each leave this much unsent.
 const CLIENT_WRITE_MAX: usize = 64 << 10;
-/// The number of permits of a port for clients. Each lets one connection leave up to [`WRITE_MAX`] bytes unsent.
-const LARGE_WRITES: usize = 64;
 
 /// A certificate chain and its private key, both PEM.
 #[derive(Clone, Debug, PartialEq, Eq)]

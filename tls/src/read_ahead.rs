@@ -11,15 +11,13 @@ use std::io::{self, IoSlice};
 use std::mem;
 use std::ops::Range;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use holdfast_wire::seam::Connection;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_rustls::TlsStream;
 
-use super::{CLIENT_WRITE_MAX, WRITE_MAX};
+use super::WRITE_MAX;
 
 /// A write may exceed its limit by this many bytes if that completes it. Blocks come with a few bytes of framing, which
 /// would otherwise cost both sides another system call.
@@ -133,36 +131,18 @@ impl AsyncWrite for ReadAhead {
 /// An open TLS connection, which tells its socket how far to read ahead, and rustls how much to encrypt at once.
 pub(super) struct BatchedTls {
     stream: TlsStream<ReadAhead>,
-    /// The permits for writes above [`CLIENT_WRITE_MAX`], if this connection needs one.
-    large_writes: Option<Arc<Semaphore>>,
-    /// One of those, until the socket has taken all that has been encrypted.
-    permit: Option<OwnedSemaphorePermit>,
+    /// The most bytes that are encrypted for one system call, apart from [`WRITE_SLACK`].
+    write_max: usize,
 }
 
 impl BatchedTls {
-    pub fn new(stream: TlsStream<ReadAhead>, large_writes: Option<Arc<Semaphore>>) -> Self {
-        Self { stream, large_writes, permit: None }
-    }
-
-    /// The most bytes to encrypt for one system call, apart from [`WRITE_SLACK`]. Takes a permit if `len` needs one.
-    fn write_max(&mut self, len: usize) -> usize {
-        let Some(permits) = &self.large_writes else { return WRITE_MAX };
-        if self.permit.is_none() && len > CLIENT_WRITE_MAX + WRITE_SLACK {
-            self.permit = permits.clone().try_acquire_owned().ok();
-        }
-        if self.permit.is_some() { WRITE_MAX } else { CLIENT_WRITE_MAX }
-    }
-
-    fn release_permit_if_sent(&mut self) {
-        if !self.stream.get_ref().1.wants_write() {
-            self.permit = None;
-        }
+    pub fn new(stream: TlsStream<ReadAhead>, write_max: usize) -> Self {
+        Self { stream, write_max }
     }
 
     /// Sets the limit for a write of `len` bytes. A longer write gets no slack, so that it is cut between blocks.
     fn limit_write(&mut self, len: usize) {
-        let write_max = self.write_max(len);
-        let limit = if len <= write_max + WRITE_SLACK { write_max.max(len) } else { write_max };
+        let limit = if len <= self.write_max + WRITE_SLACK { self.write_max.max(len) } else { self.write_max };
         match &mut self.stream {
             TlsStream::Client(stream) => stream.get_mut().1.set_buffer_limit(Some(limit)),
             TlsStream::Server(stream) => stream.get_mut().1.set_buffer_limit(Some(limit)),
@@ -190,9 +170,7 @@ impl AsyncRead for BatchedTls {
 impl AsyncWrite for BatchedTls {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         self.limit_write(bytes.len());
-        let written = Pin::new(&mut self.stream).poll_write(cx, bytes);
-        self.release_permit_if_sent();
-        written
+        Pin::new(&mut self.stream).poll_write(cx, bytes)
     }
 
     fn poll_write_vectored(
@@ -201,9 +179,7 @@ impl AsyncWrite for BatchedTls {
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         self.limit_write(slices.iter().map(|slice| slice.len()).sum());
-        let written = Pin::new(&mut self.stream).poll_write_vectored(cx, slices);
-        self.release_permit_if_sent();
-        written
+        Pin::new(&mut self.stream).poll_write_vectored(cx, slices)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -211,9 +187,7 @@ impl AsyncWrite for BatchedTls {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let flushed = Pin::new(&mut self.stream).poll_flush(cx);
-        self.release_permit_if_sent();
-        flushed
+        Pin::new(&mut self.stream).poll_flush(cx)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

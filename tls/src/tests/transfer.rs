@@ -13,7 +13,7 @@ use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf, duplex};
 
 use super::*;
 use crate::read_ahead::BatchedTls;
-use crate::{CLIENT_WRITE_MAX, LARGE_WRITES, WRITE_MAX};
+use crate::{CLIENT_WRITE_MAX, WRITE_MAX};
 
 const MIB: usize = 1 << 20;
 /// The largest read buffer of hyper.
@@ -77,22 +77,10 @@ impl Listener for OneConnection {
 /// The client and server of an S3 connection that can hold `in_flight` bytes. The handshake is not counted.
 async fn connect(in_flight: usize) -> (BatchedTls, Box<dyn Connection>, Arc<Calls>) {
     let ca = Ca::new();
-    let (acceptor, dialer) = s3_port(&ca);
-    connect_to(acceptor, &dialer, in_flight).await
-}
-
-/// An S3 port, and a dialer that trusts it.
-fn s3_port(ca: &Ca) -> (Arc<Acceptor>, Dialer) {
     let config = TlsConfig { server: Some(ca.issue("s3", "localhost", 2100, Vec::new())), ..TlsConfig::default() };
     let acceptor = Tls::load(&config, sources()).unwrap().server(Port::S3).unwrap();
-    (acceptor, Dialer::from_bundles(&sources(), &[ca.path("ca.crt")]).unwrap())
-}
+    let dialer = Dialer::from_bundles(&sources(), &[ca.path("ca.crt")]).unwrap();
 
-async fn connect_to(
-    acceptor: Arc<Acceptor>,
-    dialer: &Dialer,
-    in_flight: usize,
-) -> (BatchedTls, Box<dyn Connection>, Arc<Calls>) {
     let calls = Arc::new(Calls::default());
     let (near, far) = duplex(in_flight);
     let inner = Box::new(OneConnection(Mutex::new(Some(CountingSocket(far, calls.clone())))));
@@ -142,7 +130,7 @@ async fn a_mib_of_64_records_takes_few_system_calls() {
     assert!(writes <= 9 && reads <= 16, "an upload took {writes} writes and {reads} reads");
 
     let (writes, reads) = count_calls(&mut *server, &mut client, &calls).await;
-    assert!(writes <= 9 && reads <= 16, "a download took {writes} writes and {reads} reads");
+    assert!(writes <= 17 && reads <= 16, "a download took {writes} writes and {reads} reads");
 }
 
 #[tokio::test]
@@ -168,29 +156,7 @@ async fn a_long_write_is_cut_between_blocks() {
     let slices = [io::IoSlice::new(&sent)];
 
     assert_eq!(client.write_vectored(&slices).await.unwrap(), WRITE_MAX);
-    assert_eq!(server.write_vectored(&slices).await.unwrap(), WRITE_MAX);
-}
-
-#[tokio::test]
-async fn only_few_slow_clients_leave_a_large_write_unsent() {
-    let ca = Ca::new();
-    let (acceptor, dialer) = s3_port(&ca);
-    let sent = pattern(PIECE);
-    let slices = [io::IoSlice::new(&sent)];
-
-    let mut slow = Vec::new();
-    for _ in 0..LARGE_WRITES {
-        let (client, mut server, _) = connect_to(acceptor.clone(), &dialer, RECORD).await;
-        assert_eq!(server.write_vectored(&slices).await.unwrap(), WRITE_MAX);
-        slow.push((client, server));
-    }
-    let (_client, mut fast, _) = connect_to(acceptor, &dialer, MIB).await;
-    assert_eq!(fast.write_vectored(&slices).await.unwrap(), CLIENT_WRITE_MAX);
-
-    let (client, server) = &mut slow[0];
-    let mut received = vec![0; WRITE_MAX];
-    tokio::try_join!(client.read_exact(&mut received), server.flush()).unwrap();
-    assert_eq!(fast.write_vectored(&slices).await.unwrap(), WRITE_MAX);
+    assert_eq!(server.write_vectored(&slices).await.unwrap(), CLIENT_WRITE_MAX);
 }
 
 #[tokio::test]
