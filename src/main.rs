@@ -8,6 +8,12 @@ use holdfast::Release;
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
+/// Gives jemalloc one arena for two CPUs instead of eight. A runtime worker moves to another thread when it blocks, and
+/// each arena that it has used keeps its own free pages. `_RJEM_MALLOC_CONF` overrides this.
+#[cfg(feature = "jemalloc")]
+#[unsafe(export_name = "_rjem_malloc_conf")]
+static ALLOCATOR_OPTIONS: &[u8; 18] = b"narenas_ratio:0.5\0";
+
 /// Restricts name resolution to files and DNS. A statically linked glibc would load other sources in
 /// `/etc/nsswitch.conf` as libraries, and crash if they belong to another version of glibc. Search domains and `ndots`
 /// still apply.
@@ -27,4 +33,27 @@ fn main() -> ExitCode {
     // The Makefile, the Dockerfile and `build.rs` set the variable.
     let commit = option_env!("BUILD_COMMIT").filter(|commit| !["", "unknown"].contains(commit));
     holdfast::main(Release { commit: commit.map(|commit| commit.get(..8).unwrap_or(commit)), ..Release::CURRENT })
+}
+
+#[cfg(all(test, feature = "jemalloc", target_os = "linux"))]
+mod tests {
+    use std::ptr::null_mut;
+
+    /// The option is not in jemalloc's manual, so an update could drop it.
+    #[test]
+    fn the_allocator_has_one_arena_for_two_cpus() {
+        #[expect(clippy::disallowed_methods, reason = "the allocator counts the real CPUs")]
+        let cpuinfo = std::fs::read_to_string("/proc/cpuinfo").unwrap();
+        let cpus = cpuinfo.lines().filter(|line| line.starts_with("processor")).count();
+
+        let mut arenas: u32 = 0;
+        let mut len = size_of::<u32>();
+        // SAFETY: jemalloc writes at most `len` bytes to `arenas`, which has the type that it documents for the name.
+        let code = unsafe {
+            tikv_jemalloc_sys::mallctl(c"opt.narenas".as_ptr(), (&raw mut arenas).cast(), &raw mut len, null_mut(), 0)
+        };
+
+        assert_eq!(code, 0);
+        assert!(arenas as usize <= cpus.div_ceil(2), "{arenas} arenas for {cpus} CPUs");
+    }
 }
