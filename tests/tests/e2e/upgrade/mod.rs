@@ -10,8 +10,8 @@ mod sites;
 
 use holdfast_tests::client::raw::Call;
 use holdfast_tests::cluster::{Options, binary};
-use holdfast_tests::fault;
-use holdfast_tests::sites::Sites;
+use holdfast_tests::sites::{SETTLES_WITHIN, Sites};
+use holdfast_tests::{fault, wait};
 use http::Method;
 
 use self::features::Features;
@@ -192,7 +192,13 @@ async fn tenants_neither_stop_nor_finalize_an_upgrade() -> Test {
 
     site.cluster.node(0).env.push(("HOLDFAST_PROVISION".to_owned(), file.display().to_string()));
     replace_node(&mut site, 0, &programs.current).await?;
-    must(site.run("user list").await?.contains("ann"), "the user was not provisioned")?;
+
+    // The readiness probe does not wait for provisioning.
+    let has_user = async || {
+        let users = site.run("user list").await.map_err(|error| error.to_string())?;
+        if users.contains("ann") { Ok(()) } else { Err(users) }
+    };
+    wait::until("the user to be provisioned", SETTLES_WITHIN, has_user).await?;
 
     site.cluster.transfer(0, "n2", 0).await?;
     let (code, output) = site.attempt("tenant limit shop --requests 5").await?;
