@@ -16,7 +16,7 @@ use futures::{Stream, StreamExt};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::erasure::restore_allowance;
 use holdfast_wire::error::CallError;
-use holdfast_wire::id::{BlobId, ObjectKey};
+use holdfast_wire::id::{BlobId, GroupId, NodeId, ObjectKey};
 use holdfast_wire::request::{Request, Response, TrailingField};
 use holdfast_wire::service::Body;
 use parking_lot::Mutex;
@@ -143,6 +143,16 @@ impl ReplayableBody {
         (source.ended.unwrap_or(now) + patience).max(now + COMMIT_TIMEOUT_MIN) + source.allowance
     }
 
+    /// Resolves when `condition` holds while the body can still be resent.
+    async fn resendable_when(&self, condition: impl Fn() -> bool) {
+        loop {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            if self.again() && condition() {
+                return;
+            }
+        }
+    }
+
     /// Resolves when the replica has stopped making progress on the upload.
     async fn stalled(&self, attempt: Duration, deadline: Instant, at_work: impl Fn() -> bool) {
         loop {
@@ -250,9 +260,13 @@ impl RouterCore {
                 Some(route) => route.can_keep(&self.view(), Instant::now()),
                 None => self.view().can_keep(group, link.node, Instant::now()),
             };
+            let is_replaced = || route.is_none() && !link.local && self.is_silent_and_replaced(group, link.node);
             let answer = tokio::select! {
                 biased;
                 answer = sending => answer,
+                () = kept.resendable_when(is_replaced) => {
+                    Err(CallError::Unknown { reason: "the leader was replaced before it responded".to_owned() })
+                }
                 () = kept.stalled(self.options.attempt, deadline, at_work) => {
                     Err(CallError::Unknown { reason: "the upload stalled".to_owned() })
                 }
@@ -282,6 +296,12 @@ impl RouterCore {
             let until = deadline.min(Instant::now() + backoff.next_jittered(self.next_random()));
             self.pause(until, |view| view.leader(group).is_some_and(|leader| leader.node != asked)).await;
         }
+    }
+
+    /// A former leader that is still alive can finish its uploads, so a transfer of leadership repeats none.
+    fn is_silent_and_replaced(&self, group: GroupId, node: NodeId) -> bool {
+        let view = self.view();
+        view.leader(group).is_some_and(|leader| leader.node != node) && view.alive(node, Instant::now()).is_none()
     }
 
     async fn drop_blob(&self, point: u64, blob: BlobId) {

@@ -287,6 +287,31 @@ async fn a_leader_that_takes_all_and_never_answers_does_not_hang_the_client() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_short_body_goes_to_the_successor_of_a_silent_leader_without_waiting_for_a_stall() {
+    for (is_silent, seconds) in [(true, 0..2), (false, 5..6)] {
+        let bench = bench(1).await;
+        bench.fleet.node(1).script(|_| {
+            ScriptedReply::Body(Box::new(|body| {
+                body.stream.count().then(|_| futures::future::pending::<ServiceResponse>()).boxed()
+            }))
+        });
+        bench.fleet.node(2).script(|_| take(usize::MAX, Arc::default(), uploaded()));
+        let election = async {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+            if is_silent {
+                bench.fleet.node(1).stop_heartbeats();
+            }
+            bench.fleet.lead(SHARD, 2, 2);
+        };
+
+        let ((result, took), ()) = tokio::join!(timed(bench.upload(chunks(3).0)), election);
+
+        result.unwrap();
+        assert!(seconds.contains(&took.as_secs()), "silent: {is_silent}, {took:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_long_body_is_announced_and_its_voters_get_time_to_restore_copies() {
     let bench = bench(1).await;
     bench.fleet.node(1).script(|_| {
