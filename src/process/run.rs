@@ -75,8 +75,10 @@ pub fn serve(config: Config, log: &LogConfig, nodes: usize, supervisor: Option<S
     }
     let threads =
         config.threads.unwrap_or_else(|| std::thread::available_parallelism().map_or(2, std::num::NonZero::get).max(2));
+    // A node keeps one worker out of disk calls, unless it has only one.
+    let has_reserve = threads > 1 && config.role != CommandRole::Gateway;
     let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(threads)
+        .worker_threads(threads + usize::from(has_reserve))
         .max_blocking_threads(if config.index.is_some() { BLOCKING_MAX_WITH_REDIS } else { BLOCKING_MAX })
         .enable_all()
         .build();

@@ -6,6 +6,8 @@
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicU32, AtomicUsize};
 
+use crossbeam_utils::CachePadded;
+
 /// The age at which a call makes its disk slow.
 const STALLED_TICKS: u32 = 3;
 /// The age at which a call makes its disk hung.
@@ -13,13 +15,30 @@ pub const HUNG_TICKS: u32 = 30;
 /// A hang ends after this many generations have returned, so that a disk which answers once a minute stays hung.
 const RECOVERY_GENERATIONS: u32 = 3;
 
+/// Threads count their calls separately, because a scan makes one for each row.
+const STRIPES: usize = 32;
+
+thread_local! {
+    static STRIPE: usize = {
+        static THREADS: AtomicUsize = AtomicUsize::new(0);
+        THREADS.fetch_add(1, SeqCst) % STRIPES
+    };
+}
+
 #[derive(Default)]
 pub struct PendingCalls {
-    generations: [AtomicU32; 2],
+    /// The number of calls in each generation.
+    stripes: [CachePadded<[AtomicU32; 2]>; STRIPES],
     newer: AtomicUsize,
     age_ticks: AtomicU32,
     /// The generations that must still return before the hang ends.
     owed: AtomicU32,
+}
+
+/// Where a call is counted.
+pub struct CallTicket {
+    stripe: usize,
+    generation: usize,
 }
 
 /// Counts as pending until it is dropped.
@@ -36,21 +55,22 @@ impl PendingCalls {
         self.resume(self.begin())
     }
 
-    /// Begins a call that another thread will [`resume`](Self::resume), and returns its generation.
-    pub fn begin(&self) -> usize {
+    /// Begins a call that another thread will [`resume`](Self::resume).
+    pub fn begin(&self) -> CallTicket {
+        let stripe = STRIPE.with(|stripe| *stripe);
         let generation = self.newer.load(SeqCst);
-        self.generations[generation].fetch_add(1, SeqCst);
-        generation
+        self.stripes[stripe][generation].fetch_add(1, SeqCst);
+        CallTicket { stripe, generation }
     }
 
-    pub fn resume(&self, generation: usize) -> PendingCall<'_> {
-        PendingCall(&self.generations[generation])
+    pub fn resume(&self, ticket: CallTicket) -> PendingCall<'_> {
+        PendingCall(&self.stripes[ticket.stripe][ticket.generation])
     }
 
     /// Only one thread may call this.
     pub fn tick(&self) {
         let older = 1 - self.newer.load(SeqCst);
-        if self.generations[older].load(SeqCst) == 0 {
+        if !self.has_calls(older) {
             self.newer.store(older, SeqCst);
             self.age_ticks.store(0, SeqCst);
             self.owed.store(self.owed.load(SeqCst).saturating_sub(1), SeqCst);
@@ -60,7 +80,11 @@ impl PendingCalls {
     }
 
     pub fn is_busy(&self) -> bool {
-        self.generations.iter().any(|calls| calls.load(SeqCst) > 0)
+        self.has_calls(0) || self.has_calls(1)
+    }
+
+    fn has_calls(&self, generation: usize) -> bool {
+        self.stripes.iter().any(|stripe| stripe[generation].load(SeqCst) > 0)
     }
 
     pub fn stalled_ticks(&self) -> Option<u32> {

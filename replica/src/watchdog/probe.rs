@@ -32,10 +32,10 @@ pub fn start_if_due(disk: &Arc<WatchedDisk>) {
         return;
     }
 
-    let generation = disk.calls.begin();
+    let ticket = disk.calls.begin();
     let disk = disk.clone();
     let job = move || {
-        let _call = disk.calls.resume(generation);
+        let _call = disk.calls.resume(ticket);
         disk.probe.iter().for_each(DiskProbe::run);
     };
     // Polling once submits the job.

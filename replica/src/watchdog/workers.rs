@@ -1,40 +1,55 @@
 //! Keeps one of the runtime's workers out of disk calls, so that heartbeats and the gateway outlive a hung disk.
 //!
 //! Index calls run on the workers, because nearly all are served from memory in less time than a change of threads
-//! takes. Only the last free worker pays for handing its other tasks to a new thread first.
+//! takes. Only the last free worker pays for handing its other tasks to a new thread first. That is rare, because a
+//! node's runtime has one worker more than it has CPUs.
 
+use std::cell::Cell;
 use std::sync::OnceLock;
+use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicUsize};
 
+use crossbeam_utils::CachePadded;
 use tokio::runtime::Handle;
 
 use crate::file::{blocking, has_handed_over};
 
-/// How often the last free worker looks whether another has returned, which takes less time than a handover.
-const SPINS: u32 = 200;
-/// How often it then gives up its core. If cores are scarce, the other worker usually waits for one and not for the disk.
-const YIELDS: u32 = 8;
-
 thread_local! {
     /// The number of workers in this thread's runtime, or 0 on a lane.
     static WORKERS: usize = Handle::try_current().map_or(0, |runtime| runtime.metrics().num_workers());
+    /// The slot that this thread tries first. A scan takes one for each row, so it should stay in this CPU's cache.
+    static LAST_SLOT: Cell<usize> = const { Cell::new(0) };
 }
 
 #[derive(Default)]
-pub struct WorkerReserve {
-    runtime: OnceLock<Handle>,
-    /// The workers that are in a call without having handed over their tasks.
-    occupied: AtomicUsize,
-    /// Whether the last wait for one of them was in vain.
-    are_slow: AtomicBool,
+pub struct WorkerReserve(OnceLock<WorkerSlots>);
+
+struct WorkerSlots {
+    runtime: Handle,
+    /// One for each worker but the last. A slot is set while a worker is in a call without having handed over its tasks.
+    occupied: Vec<CachePadded<AtomicBool>>,
 }
 
-struct OccupiedWorker<'a>(&'a AtomicUsize);
+struct OccupiedSlot<'a>(&'a AtomicBool);
 
-impl Drop for OccupiedWorker<'_> {
+impl Drop for OccupiedSlot<'_> {
     fn drop(&mut self) {
-        self.0.fetch_sub(1, Relaxed);
+        self.0.store(false, Relaxed);
+    }
+}
+
+impl WorkerSlots {
+    fn new(workers: usize) -> Self {
+        Self { runtime: Handle::current(), occupied: (1..workers).map(|_| CachePadded::default()).collect() }
+    }
+
+    fn occupy(&self) -> Option<OccupiedSlot<'_>> {
+        let count = self.occupied.len();
+        let first = LAST_SLOT.get().min(count);
+        let free = (first..count).chain(0..first).find(|slot| !self.occupied[*slot].swap(true, Relaxed))?;
+
+        LAST_SLOT.set(free);
+        Some(OccupiedSlot(&self.occupied[free]))
     }
 }
 
@@ -46,31 +61,16 @@ impl WorkerReserve {
         }
         // A single worker would have to hand over its tasks for every row.
         let workers @ 2.. = WORKERS.with(|workers| *workers) else { return call() };
-        match self.occupy(workers - 1) {
-            Some(_worker) => call(),
+        match self.0.get_or_init(|| WorkerSlots::new(workers)).occupy() {
+            Some(_slot) => call(),
             None => blocking(call),
         }
     }
 
-    fn occupy(&self, most: usize) -> Option<OccupiedWorker<'_>> {
-        self.runtime.get_or_init(Handle::current);
-        let attempts = if self.are_slow.load(Relaxed) { 1 } else { SPINS + YIELDS };
-        for attempt in 0..attempts {
-            let occupied = self.occupied.load(Relaxed);
-            if occupied < most && self.occupied.compare_exchange(occupied, occupied + 1, Relaxed, Relaxed).is_ok() {
-                self.are_slow.store(false, Relaxed);
-                return Some(OccupiedWorker(&self.occupied));
-            }
-            if attempt < SPINS { std::hint::spin_loop() } else { std::thread::yield_now() }
-        }
-        self.are_slow.store(true, Relaxed);
-        None
-    }
-
     /// If a blocked worker was the one that polled sockets and timers, the others sleep until a task wakes one.
     pub fn wake_one(&self) {
-        if let Some(runtime) = self.runtime.get().filter(|_| self.occupied.load(Relaxed) > 0) {
-            runtime.spawn(async {});
+        if let Some(slots) = self.0.get().filter(|slots| slots.occupied.iter().any(|slot| slot.load(Relaxed))) {
+            slots.runtime.spawn(async {});
         }
     }
 }
