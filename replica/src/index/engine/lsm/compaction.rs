@@ -16,8 +16,10 @@ use lsm_tree::{AbstractTree, AnyTree};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::LsmShared;
+use super::flush::flush_sealed;
 use super::obsolete_files::ObsoleteFiles;
 use super::reclaim::{self, Reclaim};
+use super::retired::TreeFiles;
 use crate::index::engine::EngineError;
 
 /// Writers stall when more than this many buffers are waiting to be flushed.
@@ -68,6 +70,8 @@ struct CompactorState {
     failed: Option<String>,
     /// A flush is in progress. Its buffer leaves the tree before the directory entries of its files are synced.
     flushing: bool,
+    /// The number of writers that wait for a flush.
+    waiting: usize,
     /// The last flush failed because the disk was full.
     full: bool,
     /// When the last flush ended, or the engine was opened.
@@ -118,7 +122,9 @@ impl Compactor {
             if state.stopped {
                 return Err(EngineError(Box::new(CompactorStopped("the engine is shutting down".into()))));
             }
+            state.waiting += 1;
             self.common.changed.wait(&mut state);
+            state.waiting -= 1;
         }
     }
 
@@ -185,7 +191,7 @@ impl CompactorShared {
             self.state.lock().flushing = true;
             let flushed = self.litter.without(tree, || {
                 let next = tree.next_table_id();
-                let flushed = tree.flush(&tree.get_flush_lock(), self.shared.watermark())?;
+                let flushed = flush_sealed(&self.shared, || self.state.lock().waiting > 0)?;
                 if tree.current_version().iter_tables().all(|table| table.id() < next) {
                     // A compaction has already replaced the new table.
                     self.litter.know_all()?;
@@ -201,7 +207,7 @@ impl CompactorShared {
                 continue;
             };
             self.litter.sync_names()?;
-            self.shared.buffered.fetch_sub(flushed.unwrap_or(0), Ordering::AcqRel);
+            self.shared.buffered.fetch_sub(flushed, Ordering::AcqRel);
             {
                 let mut state = self.state.lock();
                 (state.unmerged, state.flushed) = (true, Some(Instant::now()));
@@ -228,9 +234,24 @@ impl CompactorShared {
             shared.visible.store(shared.numbers.next() + 1, Ordering::Release);
         }
         let path = &shared.tree.tree_config().path;
-        shared.tree.get_version_history_lock().maintenance(path, shared.watermark())?;
-        shared.free_flushed_buffers();
+        let watermark = shared.watermark();
+        shared.tree.get_version_history_lock().maintenance(path, watermark)?;
+        shared.retired.free_unused(watermark);
         Ok(())
+    }
+
+    /// Runs a compaction, whose input is then deleted by [`release`](Self::release). Returns `None` if it has to be
+    /// repeated.
+    fn replace_files(&self, compact: impl FnOnce() -> lsm_tree::Result<()>) -> lsm_tree::Result<Option<()>> {
+        let shared = &*self.shared;
+        let before = TreeFiles::of(&shared.tree);
+        let version = shared.tree.current_version().id();
+        let completed = self.litter.without(&shared.tree, compact)?;
+
+        if shared.tree.current_version().id() != version {
+            shared.retired.add_files(before, shared.numbers.get());
+        }
+        Ok(completed)
     }
 
     /// Runs one compaction step, if one is due.
@@ -262,7 +283,7 @@ impl CompactorShared {
     fn reclaim(&self) -> lsm_tree::Result<()> {
         let tree = &self.shared.tree;
         self.state.lock().reclaim.due = None;
-        let completed = self.litter.without(tree, || reclaim::pass(&self.shared, table_bytes(tree)))?.is_some();
+        let completed = self.replace_files(|| reclaim::pass(&self.shared, table_bytes(tree)))?.is_some();
         self.litter.sync_names()?;
         self.release()?;
         self.state.lock().reclaim.passed(completed, tree);
@@ -292,7 +313,7 @@ impl CompactorShared {
             }
             loop {
                 let before = tree.current_version().id();
-                let merged = self.litter.without(tree, || self.compact())?;
+                let merged = self.replace_files(|| self.compact())?;
                 let merges = merged.is_some() && tree.current_version().id() != before;
                 if merges || merged.is_none() {
                     self.release()?;

@@ -12,10 +12,12 @@
 #![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "the engine opens its files itself")]
 
 mod compaction;
+mod flush;
 mod gaps;
 mod obsolete_files;
 mod pins;
 mod reclaim;
+mod retired;
 mod scan;
 mod seeks;
 mod stored;
@@ -38,6 +40,7 @@ use parking_lot::Mutex;
 use self::compaction::{Compactor, WriteStall};
 use self::gaps::Gaps;
 use self::pins::{Pin, ViewPins};
+use self::retired::Retired;
 use self::scan::RangeScan;
 use self::seeks::SeekCache;
 use self::throttle::MergeThrottle;
@@ -86,9 +89,9 @@ struct LsmShared {
     buffered: AtomicU64,
     /// Held while a batch is inserted and while buffers are rotated.
     writer: Mutex<()>,
-    /// The buffers that have been rotated out. Freeing one takes tens of milliseconds, and without these references the
-    /// library would do that under the lock that every read needs.
+    /// The buffers that await their flush, oldest first.
     sealed: Mutex<Vec<Arc<Memtable>>>,
+    retired: Retired,
     pins: Arc<ViewPins>,
     gaps: Gaps,
     seeks: SeekCache,
@@ -113,14 +116,9 @@ impl LsmShared {
 
     /// Seals the active buffer for the next flush. The caller must hold `writer`.
     fn rotate_buffer(&self) {
-        let buffer = self.tree.rotate_memtable();
-        self.sealed.lock().extend(buffer);
-    }
-
-    /// Frees the sealed buffers that the tree no longer holds.
-    fn free_flushed_buffers(&self) {
-        let unused: Vec<_> = self.sealed.lock().extract_if(.., |buffer| Arc::strong_count(buffer) == 1).collect();
-        drop(unused);
+        // The lock comes first, so that a flush finds every buffer that the tree counts as sealed.
+        let mut sealed = self.sealed.lock();
+        sealed.extend(self.tree.rotate_memtable());
     }
 }
 
@@ -179,6 +177,7 @@ impl Lsm {
             buffered: AtomicU64::new(0),
             writer: Mutex::default(),
             sealed: Mutex::default(),
+            retired: Retired::default(),
             pins: Arc::new(ViewPins::default()),
             closing: AtomicBool::new(false),
             reclaiming: AtomicBool::new(false),

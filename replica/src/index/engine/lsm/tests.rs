@@ -43,6 +43,63 @@ fn only_the_background_threads_free_a_buffer() {
 }
 
 #[test]
+fn the_input_of_a_compaction_is_not_deleted_under_the_lock_of_reads() {
+    let directory = tempfile::tempdir().unwrap();
+    let engine = small(directory.path());
+    let tree = &engine.shared.tree;
+    let flush = || engine.write(vec![put(KeySpace::Records, 1, vec![7])], Durability::Synced).unwrap();
+    flush();
+    let first = tree.current_version().iter_tables().next().unwrap().path.clone();
+    let view = engine.snapshot();
+    for _ in 0..1000 {
+        if tree.current_version().iter_tables().all(|table| table.path != first) {
+            break;
+        }
+        flush();
+    }
+
+    tree.get_version_history_lock().maintenance(&tree.tree_config().path, u64::MAX).unwrap();
+    assert!(first.exists());
+
+    drop(view);
+    flush();
+    engine.upkeep.stop();
+    assert!(!first.exists());
+}
+
+#[test]
+fn a_flush_pauses_after_each_step_and_writes_only_the_newest_rows() {
+    let directory = tempfile::tempdir().unwrap();
+    let engine = Lsm::open(directory.path(), LsmOptions::default()).unwrap();
+    engine.upkeep.stop();
+    let write = |byte| {
+        let batch = (0..64).map(|key| put(KeySpace::Bodies, key, vec![byte; 64 << 10])).collect();
+        engine.write(batch, Durability::Buffered).unwrap();
+        engine.shared.rotate_buffer();
+    };
+    write(1);
+    let view = engine.snapshot();
+    write(2);
+
+    let steps = std::cell::Cell::new(0);
+    let began = std::time::Instant::now();
+    let is_awaited = || {
+        steps.set(steps.get() + 1);
+        false
+    };
+    flush::flush_sealed(&engine.shared, is_awaited).unwrap();
+    assert_eq!(steps.get(), 16);
+    assert!(began.elapsed() >= 16 * flush::PAUSE);
+
+    let first_bytes = |view: &dyn EngineView| -> Vec<u8> {
+        view.range(KeySpace::Bodies, b"", b"").map(|row| row.unwrap().1[0]).collect()
+    };
+    assert_eq!(engine.shared.tree.approximate_len(), 64);
+    assert_eq!(first_bytes(&*view), [1; 64]);
+    assert_eq!(first_bytes(&engine), [2; 64]);
+}
+
+#[test]
 fn nothing_counts_as_synced_before_the_names_of_its_files_are() {
     let directory = tempfile::tempdir().unwrap();
     let engine = small(directory.path());
@@ -50,7 +107,7 @@ fn nothing_counts_as_synced_before_the_names_of_its_files_are() {
     thread::scope(|scope| {
         // Pause the flush between writing its tables and syncing their directory.
         let writer = engine.shared.writer.lock();
-        engine.shared.tree.rotate_memtable();
+        engine.shared.rotate_buffer();
         engine.upkeep.wait(WriteStall::Room).unwrap();
         while engine.shared.tree.sealed_memtable_count() > 0 {
             assert_eq!(engine.upkeep.failed(), None);

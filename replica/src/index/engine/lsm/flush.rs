@@ -1,0 +1,78 @@
+//! Writes full buffers to the disk in small steps.
+//!
+//! The library's own flush hands all its output to the device at once, and the log's syncs wait behind it. This one
+//! starts the writeback as it goes, and pauses after each step unless writers need the flush to finish.
+
+use std::path::Path;
+use std::time::Duration;
+
+use lsm_tree::file::{BLOBS_FOLDER, TABLES_FOLDER};
+use lsm_tree::merge::Merger;
+use lsm_tree::mvcc_stream::MvccStream;
+use lsm_tree::{AbstractTree, InternalValue};
+
+use super::LsmShared;
+use crate::file::File;
+
+/// A device writes this much in about the time of one sync of the log.
+const STEP_BYTES: usize = 256 << 10;
+pub const PAUSE: Duration = Duration::from_millis(2);
+
+/// Flushes all sealed buffers atomically, and returns their size. It does not pause while `is_awaited` holds.
+pub fn flush_sealed(shared: &LsmShared, is_awaited: impl Fn() -> bool) -> lsm_tree::Result<u64> {
+    let tree = &shared.tree;
+    let _only_flush = tree.get_flush_lock();
+    let buffers = shared.sealed.lock().clone();
+
+    // Only a key's newest row is written. The views that see an older one keep the version of the tree with its buffer.
+    let rows = MvccStream::new(Merger::new(buffers.iter().map(|buffer| buffer.iter().map(Ok)).collect()));
+    let mut output = FlushOutput { folder: &tree.tree_config().path, files: None, step_bytes: 0 };
+    let is_behind = || shared.sealed.lock().len() > buffers.len();
+    let paced = rows.inspect(|row| {
+        if row.as_ref().is_ok_and(|row| output.ends_step(row)) && !is_behind() && !is_awaited() {
+            std::thread::sleep(PAUSE);
+        }
+    });
+    let Some((tables, value_files)) = tree.flush_to_tables(paced)? else { return Ok(0) };
+
+    let ids: Vec<_> = buffers.iter().map(|buffer| buffer.id()).collect();
+    tree.register_tables(&tables, value_files.as_deref(), None, &ids, shared.watermark())?;
+    shared.sealed.lock().drain(..buffers.len());
+
+    let bytes = buffers.iter().map(|buffer| buffer.size()).sum();
+    shared.retired.add_buffers(buffers);
+    Ok(bytes)
+}
+
+/// The table and the value file that a flush is writing.
+struct FlushOutput<'a> {
+    folder: &'a Path,
+    /// They are opened after the first step.
+    files: Option<Vec<std::fs::File>>,
+    step_bytes: usize,
+}
+
+impl FlushOutput<'_> {
+    /// Counts a row. If that completes a step, it starts the writeback.
+    fn ends_step(&mut self, row: &InternalValue) -> bool {
+        self.step_bytes += row.key.user_key.len() + row.value.len();
+        if self.step_bytes < STEP_BYTES {
+            return false;
+        }
+        self.step_bytes = 0;
+
+        let open = || [TABLES_FOLDER, BLOBS_FOLDER].iter().filter_map(|part| newest(&self.folder.join(part))).collect();
+        for file in self.files.get_or_insert_with(open) {
+            // Errors can be ignored: the library syncs each file and detects any failure then.
+            let _ = file.len().and_then(|len| file.start_writeback(0, len));
+        }
+        true
+    }
+}
+
+/// Opens the file with the highest number. Rarely that is a compaction's, and the flush is then written all at once.
+fn newest(folder: &Path) -> Option<std::fs::File> {
+    let numbers = std::fs::read_dir(folder).ok()?.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
+    let highest: u64 = numbers.max()?;
+    std::fs::File::open(folder.join(highest.to_string())).ok()
+}
