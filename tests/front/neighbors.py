@@ -13,11 +13,12 @@ import multiprocessing
 import os
 import resource
 import socket
+import statistics
 import sys
 import tempfile
 import time
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
@@ -39,6 +40,8 @@ QUIET_REQUESTS = {
 QUIET_MIX = ["GET 4 KiB"] * 5 + ["PUT 4 KiB"] * 4 + ["PUT 2 MiB"]
 LONE_KINDS = ["small GETs", "small PUTs", "fast downloads", "fast uploads", "listings", "DeleteObjects"]
 LONE_CONNECTIONS = 64
+# The CPU time of these seconds after a turn counts for its requests.
+LONE_REST = 0.3
 SLOWDOWN_MAX = 5
 # A tenant stays a rival for ten seconds after its last request.
 FORGOTTEN_AFTER = 11
@@ -58,6 +61,15 @@ class Samples:
     def percentile(self, request: str, percent: int) -> float:
         durations = self.milliseconds[request]
         return durations[len(durations) * percent // 100]
+
+
+@dataclass
+class LoneTurn:
+    # The successful requests in a second.
+    rate: float
+    # The server's CPU time for each of them.
+    cpu_micros: float
+    errors: int
 
 
 class Holdfast(Server):
@@ -103,6 +115,10 @@ class Minio(Server):
         for key in more:
             self.admin("user", "svcacct", "add", "store", name, "--access-key", key, "--secret-key", secret)
         return [(key, secret) for key in [name, *more]]
+
+
+# A name, the class that starts the server, and its binary.
+Store = tuple[str, type[Holdfast] | type[Minio], Path]
 
 
 def call(server: Server, key: Key, method: str, target: str, body: bytes = b"") -> int | None:
@@ -218,38 +234,80 @@ def report(name: str, kind: str, samples: Samples, idle: Samples) -> bool:
     return not samples.errors and max(slowdowns.values()) <= SLOWDOWN_MAX
 
 
-def beside_noise(
-    name: str, server: Server, quiet: Key, noisy: list[Key], kinds: list[str], seconds: float, warm_up: float
-) -> list[str]:
+def beside_noise(store: Store, only: list[str], seconds: float, warm_up: float) -> list[str]:
     """Prints a row for each kind of noise, and returns the kinds that have disturbed the quiet tenant."""
-    time.sleep(warm_up)
-    idle = sample_quiet(server, quiet, seconds)
-    disturbing = [] if report(name, "none", idle, idle) else ["none"]
-
-    for kind in kinds:
-        if "HTTP/2" in kind and isinstance(server, Minio):
-            continue
-        with generating(server, noisy, kind, warm_up):
-            samples = sample_quiet(server, quiet, seconds)
-        if not report(name, kind, samples, idle):
-            disturbing.append(kind)
-    return disturbing
-
-
-def alone(name: str, server: Server, noisy: list[Key], kinds: list[str], seconds: float, warm_up: float) -> list[str]:
-    """The rows of a tenant that has the server to itself."""
-    time.sleep(FORGOTTEN_AFTER)
-    rows = []
-    for kind in [kind for kind in LONE_KINDS if kind in kinds]:
-        client = noise.kinds(server, noisy, statuses := [])[kind][1]
-        before = cpu_seconds(server)
-        asyncio.run(noise.run(server.ports["s3"], LONE_CONNECTIONS, client, seconds))
-
-        done = statuses.count(200)
-        cpu_micros = (cpu_seconds(server) - before) * 1e6 / max(done, 1)
-        rows.append(f"| {name} | {kind} | {done / seconds:.0f} | {cpu_micros:.0f} | {len(statuses) - done} |")
+    name, start, binary = store
+    server = start(binary)
+    try:
+        quiet, noisy = prepare(server)
         time.sleep(warm_up)
-    return rows
+        idle = sample_quiet(server, quiet, seconds)
+        disturbing = [] if report(name, "none", idle, idle) else ["none"]
+
+        for kind in selected(noise.kinds(server, noisy), only):
+            if "HTTP/2" in kind and isinstance(server, Minio):
+                continue
+            with generating(server, noisy, kind, warm_up):
+                samples = sample_quiet(server, quiet, seconds)
+            if not report(name, kind, samples, idle):
+                disturbing.append(kind)
+        return disturbing
+    finally:
+        server.stop()
+
+
+def lone_turn(server: Server, keys: list[Key], kind: str, seconds: float) -> LoneTurn:
+    """Sends requests for so long, and waits for the last responses. Leaving those out would distort large requests."""
+    statuses: list[int] = []
+
+    def continues(status: int) -> bool:
+        statuses.append(status)
+        return time.monotonic() < began + seconds
+
+    client = noise.kinds(server, keys, continues)[kind][1]
+    cpu_before = cpu_seconds(server)
+    began = time.monotonic()
+    asyncio.run(noise.run_once(server.ports["s3"], LONE_CONNECTIONS, client))
+    elapsed = time.monotonic() - began
+
+    time.sleep(LONE_REST)
+    done = statuses.count(200)
+    return LoneTurn(done / elapsed, (cpu_seconds(server) - cpu_before) * 1e6 / max(done, 1), len(statuses) - done)
+
+
+def alone(stores: list[Store], only: list[str], seconds: float, turns: int) -> None:
+    """Prints the rows of a tenant that has a server to itself. The stores take turns, because speeds drift."""
+    print("\n| Lone tenant | Store | Requests a second | Server CPU µs each | Holdfast's rate ÷ this | Errors |")
+    print("|---" * 6 + "|")
+    with contextlib.ExitStack() as stack:
+        servers = []
+        for name, start, binary in stores:
+            server = start(binary)
+            stack.callback(server.stop)
+            servers.append((name, server, prepare(server)[1]))
+        time.sleep(FORGOTTEN_AFTER)
+
+        for kind in selected(LONE_KINDS, only):
+            results: dict[str, list[LoneTurn]] = {name: [] for name, _, _ in servers}
+            for number in range(turns):
+                for name, server, keys in reversed(servers) if number % 2 else servers:
+                    results[name].append(lone_turn(server, keys, kind, seconds))
+            for name, own in results.items():
+                report_lone(kind, name, own, results["Holdfast"])
+
+
+def report_lone(kind: str, name: str, turns: list[LoneTurn], holdfast: list[LoneTurn]) -> None:
+    """Prints the medians, and the quartiles of the ratio within a turn."""
+    rate = statistics.median(turn.rate for turn in turns)
+    cpu_micros = statistics.median(turn.cpu_micros for turn in turns)
+    low, middle, high = statistics.quantiles(ours.rate / turn.rate for ours, turn in zip(holdfast, turns, strict=True))
+    ratio = "–" if turns is holdfast else f"{middle:.2f} ({low:.2f} to {high:.2f})"
+    errors = sum(turn.errors for turn in turns)
+    print(f"| {kind} | {name} | {rate:.0f} | {cpu_micros:.0f} | {ratio} | {errors} |", flush=True)
+
+
+def selected(kinds: Iterable[str], only: list[str]) -> list[str]:
+    return [kind for kind in kinds if any(text in kind for text in only)]
 
 
 def main() -> int:
@@ -258,36 +316,31 @@ def main() -> int:
     parser.add_argument("--minio", type=Path, help="also measure this MinIO; `mc` must be in the same folder")
     parser.add_argument("--baseline", type=Path, help="also measure this other build of Holdfast")
     parser.add_argument("--seconds", type=float, default=40, help="the duration of each row with noise; 0 skips them")
-    parser.add_argument("--lone-seconds", type=float, default=10, help="the same for the rows of a lone tenant")
+    parser.add_argument("--lone-seconds", type=float, default=2, help="the same for each turn of a lone tenant")
+    parser.add_argument("--lone-turns", type=int, default=9, help="the number of those turns, at least 2")
     parser.add_argument("--warm-up", type=float, default=3, help="the seconds before and after each row")
     parser.add_argument("--only", nargs="+", default=[""], help="only the noise whose name contains such a text")
     arguments = parser.parse_args()
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
 
-    stores = [
+    known = [
         ("Holdfast", Holdfast, arguments.binary),
         ("baseline", Holdfast, arguments.baseline),
         ("MinIO", Minio, arguments.minio),
     ]
-    columns = " | ".join(f"{request}: median / p99 ms" for request in QUIET_REQUESTS)
-    print(f"| Store | Noise | {columns} | Errors | Server cores |\n" + "|---" * 7 + "|")
-    disturbing: dict[str, list[str]] = {}
-    lone_rows = []
-    for name, start, binary in [store for store in stores if store[2]]:
-        server = start(binary)
-        try:
-            quiet, noisy = prepare(server)
-            kinds = [kind for kind in noise.kinds(server, noisy) if any(text in kind for text in arguments.only)]
-            # This comes first, because the background work after a load would slow the row without noise.
-            if arguments.seconds:
-                disturbing[name] = beside_noise(name, server, quiet, noisy, kinds, arguments.seconds, arguments.warm_up)
-            if arguments.lone_seconds:
-                lone_rows += alone(name, server, noisy, kinds, arguments.lone_seconds, arguments.warm_up)
-        finally:
-            server.stop()
+    stores = [store for store in known if store[2]]
 
-    print("\n| Store | Lone tenant | Requests a second | Server CPU µs each | Errors |\n" + "|---" * 5 + "|")
-    print("\n".join(lone_rows))
+    # This comes first, because the background work after a load would slow the row without noise.
+    disturbing: dict[str, list[str]] = {}
+    if arguments.seconds:
+        columns = " | ".join(f"{request}: median / p99 ms" for request in QUIET_REQUESTS)
+        print(f"| Store | Noise | {columns} | Errors | Server cores |\n" + "|---" * 7 + "|")
+        disturbing = {
+            store[0]: beside_noise(store, arguments.only, arguments.seconds, arguments.warm_up) for store in stores
+        }
+    if arguments.lone_seconds:
+        alone(stores, arguments.only, arguments.lone_seconds, arguments.lone_turns)
+
     if failed := disturbing.get("Holdfast"):
         print(f"errors, or more than {SLOWDOWN_MAX} times the p99, beside: {', '.join(failed)}", file=sys.stderr)
         return 1

@@ -14,6 +14,8 @@ from server import MIB, Server
 
 Key = tuple[str, str]
 Client = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
+# Receives the status of a response, and returns whether the client sends another request.
+Continues = Callable[[int], bool]
 
 BUCKET = "noisy"
 LISTING = f"/{BUCKET}?list-type=2&prefix=listed"
@@ -47,16 +49,15 @@ async def read_response(reader: asyncio.StreamReader) -> int:
     return int(head[9:12])
 
 
-def in_a_loop(*requests: bytes, pause: float = 0, statuses: list[int] | None = None) -> Client:
+def in_a_loop(*requests: bytes, pause: float = 0, continues: Continues = lambda _: True) -> Client:
     """Sends the requests in turn, each as soon as the last has its response."""
 
     async def client(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         while True:
             for one in requests:
                 writer.write(one)
-                status = await read_response(reader)
-                if statuses is not None:
-                    statuses.append(status)
+                if not continues(await read_response(reader)):
+                    return
                 await asyncio.sleep(pause)
 
     return client
@@ -120,13 +121,13 @@ def multiplexing(server: Server, key: Key, target: str) -> Client:
     return client
 
 
-def kinds(server: Server, keys: list[Key], statuses: list[int] | None = None) -> dict[str, tuple[int, Client]]:
+def kinds(server: Server, keys: list[Key], continues: Continues = lambda _: True) -> dict[str, tuple[int, Client]]:
     """The number of connections of each kind of noise, and their client. All `keys` are those of one user.
 
-    The clients that repeat requests append the status of each response to `statuses`.
+    The clients that repeat requests ask `continues` after each response.
     """
     key = keys[0]
-    repeating = functools.partial(in_a_loop, statuses=statuses)
+    repeating = functools.partial(in_a_loop, continues=continues)
 
     def of(method: str, target: str, body: bytes = b"", **more: str) -> bytes:
         return request(server, key, method, target, body, **more)
@@ -153,18 +154,26 @@ def kinds(server: Server, keys: list[Key], statuses: list[int] | None = None) ->
     }
 
 
-async def run(port: int, connections: int, client: Client, seconds: float | None = None) -> None:
+async def connect(port: int, client: Client) -> None:
+    reader, writer = await asyncio.open_connection("127.0.0.1", port, limit=MIB)
+    try:
+        await client(reader, writer)
+    finally:
+        writer.transport.abort()
+
+
+async def run_once(port: int, connections: int, client: Client) -> None:
+    """Runs `client` on so many connections, until all have ended."""
+    await asyncio.gather(*(connect(port, client) for _ in range(connections)))
+
+
+async def run(port: int, connections: int, client: Client) -> None:
     """Runs `client` on so many connections, and replaces those that end."""
 
     async def keep_connected() -> None:
         while True:
             with contextlib.suppress(OSError, asyncio.IncompleteReadError):
-                reader, writer = await asyncio.open_connection("127.0.0.1", port, limit=MIB)
-                try:
-                    await client(reader, writer)
-                finally:
-                    writer.transport.abort()
+                await connect(port, client)
             await asyncio.sleep(RECONNECT)
 
-    with contextlib.suppress(asyncio.TimeoutError):
-        await asyncio.wait_for(asyncio.gather(*(keep_connected() for _ in range(connections))), seconds)
+    await asyncio.gather(*(keep_connected() for _ in range(connections)))
