@@ -57,7 +57,7 @@ pub(super) struct Deletion {
     chunks: Vec<Chunk>,
     /// The keys that have a chunk of their own, from which their results come.
     separated: BTreeSet<usize>,
-    results: BTreeMap<usize, Result<Deleted, RouteError>>,
+    results: Vec<Option<Result<Deleted, RouteError>>>,
 }
 
 struct Chunk {
@@ -91,17 +91,17 @@ impl Deletion {
         Self {
             once,
             has_fixed_chunks,
+            results: entries.iter().map(|_| None).collect(),
             entries,
             bypass_governance,
             points: Vec::new(),
             chunks: Vec::new(),
             separated: BTreeSet::new(),
-            results: BTreeMap::new(),
         }
     }
 
     fn is_open(&self, at: usize) -> bool {
-        self.entries[at].planned.is_some() && !self.results.contains_key(&at)
+        self.entries[at].planned.is_some() && self.results[at].is_none()
     }
 
     /// Whether the key is to get its result from this chunk.
@@ -220,7 +220,7 @@ impl Deletion {
                 Err(Refusal::NoSuchBucket) => Err(RouteError::NoSuchBucket),
                 Err(refusal) => Err(RouteError::Refused(refusal)),
             };
-            self.results.insert(at, result);
+            self.results[at] = Some(result);
         }
     }
 
@@ -228,7 +228,7 @@ impl Deletion {
     pub fn fail(&mut self, batch: &Batch, error: &RouteError) {
         for &at in &batch.keys {
             if self.awaits(batch.chunk, at) {
-                self.results.insert(at, Err(error.clone()));
+                self.results[at] = Some(Err(error.clone()));
             }
         }
     }
@@ -237,13 +237,13 @@ impl Deletion {
     pub fn abandon(&mut self, error: &RouteError) {
         for at in 0..self.entries.len() {
             if self.is_open(at) {
-                self.results.insert(at, Err(error.clone()));
+                self.results[at] = Some(Err(error.clone()));
             }
         }
     }
 
     /// The results of the planned deletes, in their order.
     pub fn into_results(self) -> Vec<Result<Deleted, RouteError>> {
-        self.results.into_values().collect()
+        self.results.into_iter().flatten().collect()
     }
 }

@@ -125,12 +125,12 @@ pub async fn objects(
     let mut answers = s3.router.delete_many(once, &bucket, modes, entries, bypass_governance).await.into_iter();
     let quiet = input.delete.quiet.unwrap_or(false);
     for (object, result) in named.into_iter().zip(results) {
-        let audited = audited(&object.key, object.version_id.as_deref());
+        let audited = || audited(&object.key, object.version_id.as_deref());
         let result = result.unwrap_or_else(|| outcome(answers.next()));
         match (&result, call) {
-            (Ok(_), Some(call)) if bypass_governance => call.notes().bypassed_keys.push(audited),
+            (Ok(_), Some(call)) if bypass_governance => call.notes().bypassed_keys.push(audited()),
             (Err(error), Some(call)) if *error.code() == S3ErrorCode::AccessDenied => {
-                call.notes().refused_keys.push(audited);
+                call.notes().refused_keys.push(audited());
             }
             _ => {}
         }

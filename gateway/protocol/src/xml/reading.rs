@@ -118,6 +118,9 @@ fn start(xml: &mut String, node: &Node<'_, '_>) {
 }
 
 fn escape(xml: &mut String, text: &str) {
+    if !text.bytes().any(|byte| matches!(byte, b'&' | b'<' | b'>' | b'"' | b'\r')) {
+        return xml.push_str(text);
+    }
     for character in text.chars() {
         match character {
             '&' => xml.push_str("&amp;"),

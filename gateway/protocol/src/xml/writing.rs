@@ -19,7 +19,8 @@ fn is_unwritable(character: char) -> bool {
 /// Puts the root element on its own line, which some clients rely on. Like S3, also escapes characters that would not
 /// survive parsing: carriage returns, which parsers treat as line endings, and characters that XML 1.0 does not allow.
 pub fn finished(document: &[u8]) -> Bytes {
-    let text = String::from_utf8_lossy(document);
+    // The strict check is several times as fast as the lossy one.
+    let text = str::from_utf8(document).map_or_else(|_| String::from_utf8_lossy(document), Cow::Borrowed);
     let (declaration, rest) = match text.split_once(DECLARATION) {
         Some((before, rest)) if before.starts_with("<?xml") => (&text[..before.len() + DECLARATION.len()], rest),
         _ => ("", &*text),
@@ -31,7 +32,7 @@ pub fn finished(document: &[u8]) -> Bytes {
 
 fn referenced(text: &str) -> Cow<'_, str> {
     let lost = |character: char| character == '\r' || is_unwritable(character);
-    if !text.contains(lost) {
+    if !may_need_references(text) {
         return Cow::Borrowed(text);
     }
     let mut written = String::with_capacity(text.len() + 64);
@@ -45,9 +46,25 @@ fn referenced(text: &str) -> Cow<'_, str> {
     Cow::Owned(written)
 }
 
+/// Looks for control characters, and for the first byte of U+FFFE and U+FFFF. The loop has no early exit, so that the
+/// compiler vectorizes it.
+fn may_need_references(text: &str) -> bool {
+    let is_suspect = |byte: u8| (byte < b' ') & (byte != b'\t') & (byte != b'\n') | (byte == 0xef);
+    text.bytes().fold(false, |found, byte| found | is_suspect(byte))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_quick_check_misses_no_character() {
+        for character in ('\0'..=char::MAX).filter(|character| *character == '\r' || is_unwritable(*character)) {
+            assert!(may_need_references(&format!("a{character}b")), "{character:?}");
+        }
+        assert!(!may_need_references("<A>ö\t\n</A>"));
+        assert_eq!(finished(b"<A>\xff</A>"), "<A>\u{fffd}</A>");
+    }
 
     #[test]
     fn what_would_not_come_back_is_a_reference() {
