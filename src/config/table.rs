@@ -612,7 +612,7 @@ pub(super) const GENERAL_KEYS: &[ConfigKey] = &[
         "Graceful shutdown delay: how long to keep serving S3 after SIGTERM while reporting not ready, so that load \
          balancers can drain the process. Ctrl-C skips it."
     ),
-    key!("threads", "COUNT", "", RUNNING, "Number of worker threads. Default: the CPUs available to the process."),
+    key!("threads", "COUNT", "", RUNNING, "Number of CPUs to use. Default: the CPUs available to the process."),
     key!("header-timeout-seconds", "SECONDS", "10", GATEWAY, "Timeout for receiving the headers of a request."),
     key!("idle-timeout-seconds", "SECONDS", "60", GATEWAY, "Timeout after which an idle connection is closed."),
     key!(

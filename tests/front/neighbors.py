@@ -40,8 +40,10 @@ QUIET_REQUESTS = {
 QUIET_MIX = ["GET 4 KiB"] * 5 + ["PUT 4 KiB"] * 4 + ["PUT 2 MiB"]
 LONE_KINDS = ["small GETs", "small PUTs", "fast downloads", "fast uploads", "listings", "DeleteObjects"]
 LONE_CONNECTIONS = 64
-# The CPU time of these seconds after a turn counts for its requests.
-LONE_REST = 0.3
+# After a turn, a server counts as idle once it uses less than a tenth of a core for this long.
+SETTLE_SECONDS = 0.3
+SETTLE_CHECKS_MAX = 20
+LAST_RESPONSE_SECONDS = 60
 SLOWDOWN_MAX = 5
 # A tenant stays a rival for ten seconds after its last request.
 FORGOTTEN_AFTER = 11
@@ -256,6 +258,15 @@ def beside_noise(store: Store, only: list[str], seconds: float, warm_up: float) 
         server.stop()
 
 
+def settle(server: Server) -> None:
+    """Waits for the server's background work, which must not count against the next store."""
+    for _ in range(SETTLE_CHECKS_MAX):
+        before = cpu_seconds(server)
+        time.sleep(SETTLE_SECONDS)
+        if cpu_seconds(server) - before < SETTLE_SECONDS / 10:
+            return
+
+
 def lone_turn(server: Server, keys: list[Key], kind: str, seconds: float) -> LoneTurn:
     """Sends requests for so long, and waits for the last responses. Leaving those out would distort large requests."""
     statuses: list[int] = []
@@ -267,12 +278,14 @@ def lone_turn(server: Server, keys: list[Key], kind: str, seconds: float) -> Lon
     client = noise.kinds(server, keys, continues)[kind][1]
     cpu_before = cpu_seconds(server)
     began = time.monotonic()
-    asyncio.run(noise.run_once(server.ports["s3"], LONE_CONNECTIONS, client))
+    load = noise.run_once(server.ports["s3"], LONE_CONNECTIONS, client)
+    broken = asyncio.run(asyncio.wait_for(load, seconds + LAST_RESPONSE_SECONDS))
     elapsed = time.monotonic() - began
 
-    time.sleep(LONE_REST)
+    settle(server)
     done = statuses.count(200)
-    return LoneTurn(done / elapsed, (cpu_seconds(server) - cpu_before) * 1e6 / max(done, 1), len(statuses) - done)
+    assert done, f"all {kind} have failed: {Counter(statuses)}"
+    return LoneTurn(done / elapsed, (cpu_seconds(server) - cpu_before) * 1e6 / done, len(statuses) - done + broken)
 
 
 def alone(stores: list[Store], only: list[str], seconds: float, turns: int) -> None:
@@ -321,6 +334,8 @@ def main() -> int:
     parser.add_argument("--warm-up", type=float, default=3, help="the seconds before and after each row")
     parser.add_argument("--only", nargs="+", default=[""], help="only the noise whose name contains such a text")
     arguments = parser.parse_args()
+    if arguments.lone_turns < 2:
+        parser.error("--lone-turns must be at least 2")
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
 
     known = [

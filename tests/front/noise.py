@@ -154,17 +154,21 @@ def kinds(server: Server, keys: list[Key], continues: Continues = lambda _: True
     }
 
 
-async def connect(port: int, client: Client) -> None:
-    reader, writer = await asyncio.open_connection("127.0.0.1", port, limit=MIB)
-    try:
-        await client(reader, writer)
-    finally:
-        writer.transport.abort()
+async def connect(port: int, client: Client) -> bool:
+    """Runs `client` on a new connection, and returns whether that broke."""
+    with contextlib.suppress(OSError, asyncio.IncompleteReadError):
+        reader, writer = await asyncio.open_connection("127.0.0.1", port, limit=MIB)
+        try:
+            await client(reader, writer)
+            return False
+        finally:
+            writer.transport.abort()
+    return True
 
 
-async def run_once(port: int, connections: int, client: Client) -> None:
-    """Runs `client` on so many connections, until all have ended."""
-    await asyncio.gather(*(connect(port, client) for _ in range(connections)))
+async def run_once(port: int, connections: int, client: Client) -> int:
+    """Runs `client` on so many connections until all have ended, and returns how many of them broke."""
+    return sum(await asyncio.gather(*(connect(port, client) for _ in range(connections))))
 
 
 async def run(port: int, connections: int, client: Client) -> None:
@@ -172,8 +176,7 @@ async def run(port: int, connections: int, client: Client) -> None:
 
     async def keep_connected() -> None:
         while True:
-            with contextlib.suppress(OSError, asyncio.IncompleteReadError):
-                await connect(port, client)
+            await connect(port, client)
             await asyncio.sleep(RECONNECT)
 
     await asyncio.gather(*(keep_connected() for _ in range(connections)))

@@ -112,7 +112,7 @@ impl Scheduler {
         Self { permits: Some(Arc::new(Semaphore::new(threads.saturating_sub(1).max(1)))), threads: Some(threads) }
     }
 
-    /// The runtime's number of threads; `None` if there is no limit.
+    /// The number of threads that run at once; `None` if there is no limit.
     pub fn threads(&self) -> Option<usize> {
         self.threads
     }

@@ -35,6 +35,8 @@ const SMALL_MERGED_AT: usize = 12;
 const SMALL_LEVEL: u64 = 2 << 20;
 /// Small tables are compacted after all when nothing was flushed for this long, because each of them slows down reads.
 const QUIET: Duration = Duration::from_secs(3);
+/// The pause after each step of a flush.
+const FLUSH_PAUSE: Duration = Duration::from_millis(2);
 /// The retry delay when the disk is full.
 const FULL: Duration = Duration::from_millis(200);
 
@@ -189,9 +191,12 @@ impl CompactorShared {
         let tree = &self.shared.tree;
         while self.wait_until(|_| tree.sealed_memtable_count() > 0 && tree.l0_run_count() < UNMERGED) {
             self.state.lock().flushing = true;
+            // A retry on a full disk will probably fail too, and its output then need not reach the device.
+            let pause: &dyn Fn() = &|| self.pause_flush();
+            let pause = (!self.state.lock().full).then_some(pause);
             let flushed = self.litter.without(tree, || {
                 let next = tree.next_table_id();
-                let flushed = flush_sealed(&self.shared, || self.state.lock().waiting > 0)?;
+                let flushed = flush_sealed(&self.shared, pause)?;
                 if tree.current_version().iter_tables().all(|table| table.id() < next) {
                     // A compaction has already replaced the new table.
                     self.litter.know_all()?;
@@ -216,6 +221,14 @@ impl CompactorShared {
             self.changed.notify_all();
         }
         Ok(())
+    }
+
+    /// Leaves the disk to the log for a moment, unless a writer waits for the flush.
+    fn pause_flush(&self) {
+        let is_awaited = self.state.lock().waiting > 0;
+        if !is_awaited {
+            std::thread::sleep(FLUSH_PAUSE);
+        }
     }
 
     /// Waits before retrying on a full disk.

@@ -4,7 +4,6 @@
 //! starts the writeback as it goes, and pauses after each step unless writers need the flush to finish.
 
 use std::path::Path;
-use std::time::Duration;
 
 use lsm_tree::file::{BLOBS_FOLDER, TABLES_FOLDER};
 use lsm_tree::merge::Merger;
@@ -16,10 +15,10 @@ use crate::file::File;
 
 /// A device writes this much in about the time of one sync of the log.
 const STEP_BYTES: usize = 256 << 10;
-pub const PAUSE: Duration = Duration::from_millis(2);
 
-/// Flushes all sealed buffers atomically, and returns their size. It does not pause while `is_awaited` holds.
-pub fn flush_sealed(shared: &LsmShared, is_awaited: impl Fn() -> bool) -> lsm_tree::Result<u64> {
+/// Flushes all sealed buffers atomically, and returns their size. `pause` is called after each step, until another
+/// buffer is sealed. Without `pause`, there are no steps.
+pub fn flush_sealed(shared: &LsmShared, pause: Option<&dyn Fn()>) -> lsm_tree::Result<u64> {
     let tree = &shared.tree;
     let _only_flush = tree.get_flush_lock();
     let buffers = shared.sealed.lock().clone();
@@ -29,8 +28,11 @@ pub fn flush_sealed(shared: &LsmShared, is_awaited: impl Fn() -> bool) -> lsm_tr
     let mut output = FlushOutput { folder: &tree.tree_config().path, files: None, step_bytes: 0 };
     let is_behind = || shared.sealed.lock().len() > buffers.len();
     let paced = rows.inspect(|row| {
-        if row.as_ref().is_ok_and(|row| output.ends_step(row)) && !is_behind() && !is_awaited() {
-            std::thread::sleep(PAUSE);
+        if let (Some(pause), Ok(row)) = (pause, row)
+            && output.ends_step(row)
+            && !is_behind()
+        {
+            pause();
         }
     });
     let Some((tables, value_files)) = tree.flush_to_tables(paced)? else { return Ok(0) };

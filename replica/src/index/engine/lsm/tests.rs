@@ -47,24 +47,24 @@ fn the_input_of_a_compaction_is_not_deleted_under_the_lock_of_reads() {
     let directory = tempfile::tempdir().unwrap();
     let engine = small(directory.path());
     let tree = &engine.shared.tree;
-    let flush = || engine.write(vec![put(KeySpace::Records, 1, vec![7])], Durability::Synced).unwrap();
+    let flush = || engine.write(vec![put(KeySpace::Bodies, 1, vec![7; 4096])], Durability::Synced).unwrap();
+    let current = || -> BTreeSet<String> { engine.stored().into_iter().map(|file| file.name).collect() };
+    let before = current();
     flush();
-    let first = tree.current_version().iter_tables().next().unwrap().path.clone();
+    let first = &current() - &before;
+    let existing = || first.iter().filter(|name| Path::new(name).exists()).count();
+
     let view = engine.snapshot();
-    for _ in 0..1000 {
-        if tree.current_version().iter_tables().all(|table| table.path != first) {
-            break;
-        }
+    for _ in (0..1000).take_while(|_| !current().is_disjoint(&first)) {
         flush();
     }
-
     tree.get_version_history_lock().maintenance(&tree.tree_config().path, u64::MAX).unwrap();
-    assert!(first.exists());
+    assert_eq!(existing(), 2, "a table and a value file");
 
     drop(view);
     flush();
     engine.upkeep.stop();
-    assert!(!first.exists());
+    assert_eq!(existing(), 0);
 }
 
 #[test]
@@ -81,15 +81,9 @@ fn a_flush_pauses_after_each_step_and_writes_only_the_newest_rows() {
     let view = engine.snapshot();
     write(2);
 
-    let steps = std::cell::Cell::new(0);
-    let began = std::time::Instant::now();
-    let is_awaited = || {
-        steps.set(steps.get() + 1);
-        false
-    };
-    flush::flush_sealed(&engine.shared, is_awaited).unwrap();
-    assert_eq!(steps.get(), 16);
-    assert!(began.elapsed() >= 16 * flush::PAUSE);
+    let pauses = std::cell::Cell::new(0);
+    flush::flush_sealed(&engine.shared, Some(&|| pauses.set(pauses.get() + 1))).unwrap();
+    assert_eq!(pauses.take(), 16);
 
     let first_bytes = |view: &dyn EngineView| -> Vec<u8> {
         view.range(KeySpace::Bodies, b"", b"").map(|row| row.unwrap().1[0]).collect()
@@ -97,6 +91,16 @@ fn a_flush_pauses_after_each_step_and_writes_only_the_newest_rows() {
     assert_eq!(engine.shared.tree.approximate_len(), 64);
     assert_eq!(first_bytes(&*view), [1; 64]);
     assert_eq!(first_bytes(&engine), [2; 64]);
+
+    write(3);
+    let seal_another = || {
+        pauses.set(pauses.get() + 1);
+        write(4);
+    };
+    flush::flush_sealed(&engine.shared, Some(&seal_another)).unwrap();
+    assert_eq!(pauses.take(), 1);
+    flush::flush_sealed(&engine.shared, None).unwrap();
+    assert_eq!(first_bytes(&engine), [4; 64]);
 }
 
 #[test]
