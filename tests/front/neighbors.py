@@ -59,6 +59,8 @@ class Samples:
     errors: Counter[str]
     # The threads that the server has kept busy on average, which shows how strong the noise was.
     server_cores: float
+    # The cores that the hypervisor has withheld on average.
+    stolen_cores: float
 
     def percentile(self, request: str, percent: int) -> float:
         durations = self.milliseconds[request]
@@ -154,6 +156,10 @@ def cpu_seconds(server: Server) -> float:
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
+def stolen_seconds() -> float:
+    return int(Path("/proc/stat").read_text().split()[8]) / os.sysconf("SC_CLK_TCK")
+
+
 def timed(port: int, request: bytes) -> tuple[float, str]:
     """The milliseconds from connecting to the end of the response, and its status or the error."""
     began = time.monotonic()
@@ -187,6 +193,7 @@ def sample_quiet(server: Server, key: Key, seconds: float) -> Samples:
     signed = {kind: noise.request(server, key, *parts, Connection="close") for kind, parts in QUIET_REQUESTS.items()}
     pending = []
     cpu_before = cpu_seconds(server)
+    stolen_before = stolen_seconds()
 
     # Requests start on schedule, each in a free thread, so that a stall counts for all that it delays.
     start = time.monotonic()
@@ -195,11 +202,14 @@ def sample_quiet(server: Server, key: Key, seconds: float) -> Samples:
             time.sleep(max(0, start + number * QUIET_INTERVAL - time.monotonic()))
             kind = QUIET_MIX[number % len(QUIET_MIX)]
             pending.append((kind, pool.submit(timed, server.ports["s3"], signed[kind])))
-    server_cores = (cpu_seconds(server) - cpu_before) / (time.monotonic() - start)
+    elapsed = time.monotonic() - start
+    server_cores = (cpu_seconds(server) - cpu_before) / elapsed
+    stolen_cores = (stolen_seconds() - stolen_before) / elapsed
 
     results = [(kind, *request.result()) for kind, request in pending]
     milliseconds = {wanted: sorted(took for kind, took, _ in results if kind == wanted) for wanted in QUIET_REQUESTS}
-    return Samples(milliseconds, Counter(status for _, _, status in results if status != "200"), server_cores)
+    errors = Counter(status for _, _, status in results if status != "200")
+    return Samples(milliseconds, errors, server_cores, stolen_cores)
 
 
 def make_noise(port: int, connections: int, client: noise.Client) -> None:
@@ -232,7 +242,8 @@ def report(name: str, kind: str, samples: Samples, idle: Samples) -> bool:
         for request, slowdown in slowdowns.items()
     )
     errors = ", ".join(f"{count} × {error}" for error, count in samples.errors.items()) or "0"
-    print(f"| {name} | {kind} | {cells} | {errors} | {samples.server_cores:.2f} |", flush=True)
+    cores = f"{samples.server_cores:.2f} | {samples.stolen_cores:.2f}"
+    print(f"| {name} | {kind} | {cells} | {errors} | {cores} |", flush=True)
     return not samples.errors and max(slowdowns.values()) <= SLOWDOWN_MAX
 
 
@@ -245,6 +256,8 @@ def beside_noise(store: Store, only: list[str], seconds: float, warm_up: float) 
         time.sleep(warm_up)
         idle = sample_quiet(server, quiet, seconds)
         disturbing = [] if report(name, "none", idle, idle) else ["none"]
+        if idle.percentile("GET 4 KiB", 99) > SLOWDOWN_MAX * idle.percentile("GET 4 KiB", 50):
+            sys.exit("the row without noise was disturbed, which would make every ratio too favorable")
 
         for kind in selected(noise.kinds(server, noisy), only):
             if "HTTP/2" in kind and isinstance(server, Minio):
@@ -349,7 +362,7 @@ def main() -> int:
     disturbing: dict[str, list[str]] = {}
     if arguments.seconds:
         columns = " | ".join(f"{request}: median / p99 ms" for request in QUIET_REQUESTS)
-        print(f"| Store | Noise | {columns} | Errors | Server cores |\n" + "|---" * 7 + "|")
+        print(f"| Store | Noise | {columns} | Errors | Server cores | Stolen cores |\n" + "|---" * 8 + "|")
         disturbing = {
             store[0]: beside_noise(store, arguments.only, arguments.seconds, arguments.warm_up) for store in stores
         }
