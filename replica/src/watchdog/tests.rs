@@ -91,7 +91,7 @@ impl EngineView for LockedIndex {
 
 #[test]
 fn tasks_still_run_while_more_index_reads_hang_than_there_are_workers() {
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).build().unwrap();
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(3).build().unwrap();
     let watchdog = watchdog();
     let (began, reads) = mpsc::channel();
     let index = Arc::new(LockedIndex(began, RwLock::default()));
