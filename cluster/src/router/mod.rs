@@ -60,7 +60,7 @@ pub use identities::IdentityChangeError;
 pub use merge::{EmptyPage, merge_pages};
 pub use metrics::{RetryCause, RouterMetrics};
 pub use seals::ShardResponse;
-pub use upload::UploadedBlob;
+pub use upload::{REPLAY_BYTES, UploadedBlob};
 
 /// Per-request consistency options that extend plain S3.
 #[derive(Clone, Copy, Debug, Default)]

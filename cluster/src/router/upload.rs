@@ -28,8 +28,8 @@ use super::retry::{BACKOFF, RetryAction, after_leader};
 use super::write::point_of;
 use super::{RouteError, Router};
 
-/// The number of bytes buffered for a retry.
-const REPLAY_BYTES: usize = 1 << 20;
+/// The number of bytes buffered for a retry. Nothing is sent until a body exceeds them or ends.
+pub const REPLAY_BYTES: usize = 1 << 20;
 /// A replica has failed if it accepts no data for this long, or does not respond this long after the last byte.
 const STALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Replaces [`STALL_TIMEOUT`] for a body that cannot be resent, while the replica and a majority are alive: their disks

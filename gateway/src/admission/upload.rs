@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use holdfast_cluster::router::REPLAY_BYTES;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, Sleep, sleep, sleep_until};
 
@@ -36,6 +37,7 @@ pub struct UploadTurns {
     wanted: Amounts,
     /// The bytes that have passed without a turn since the upload last needed one.
     bytes_without_turn: u64,
+    passed_bytes: u64,
     waiting: Option<Waiting>,
     turn: Option<Turn>,
     /// The task that [ends turns](Self::end_if_due). Another task may read the body.
@@ -59,16 +61,20 @@ impl UploadTurns {
     /// `length` is the most that the body can have, in bytes.
     pub fn new(gate: Arc<FairGate>, tenant: Arc<str>, length: u64) -> Self {
         let wanted = Amounts::upload(upload_units(length));
-        Self { gate, tenant, wanted, bytes_without_turn: 0, waiting: None, turn: None, watcher: None }
+        Self { gate, tenant, wanted, bytes_without_turn: 0, passed_bytes: 0, waiting: None, turn: None, watcher: None }
     }
 
     /// Resolves when a piece of `bytes` that has been received may be passed on.
     pub fn poll_pass(&mut self, cx: &mut Context<'_>, bytes: u64, is_last: bool) -> Poll<()> {
-        let mut unpaid = bytes;
+        // The router collects the beginning of a body, so all of that reaches the disks with one piece.
+        let total = self.passed_bytes + bytes;
+        let releases_beginning = (self.passed_bytes..total).contains(&(REPLAY_BYTES as u64));
+        let unpaid = if releases_beginning { total } else { bytes + self.bytes_without_turn };
+
         if self.turn.is_none() {
-            unpaid += self.bytes_without_turn;
             if unpaid < BYTES_BETWEEN_TURNS && !is_last {
                 self.bytes_without_turn = unpaid;
+                self.passed_bytes = total;
                 return Poll::Ready(());
             }
 
@@ -85,6 +91,7 @@ impl UploadTurns {
         if let Some(turn) = &mut self.turn {
             turn.extend(unpaid, is_last);
         }
+        self.passed_bytes = total;
         Poll::Ready(())
     }
 
@@ -174,6 +181,18 @@ mod tests {
 
         advance(WAIT_MAX + Duration::from_millis(2)).await;
         assert!(passes(&mut fourth, MIB, false), "waiting ends without a refusal");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_piece_that_releases_the_first_mib_pays_for_all_of_it() {
+        let gate = gate_with_active("quiet");
+        let mut upload = upload(&gate, "noisy");
+        for (bytes, pause, has_turn) in [(MIB, 20, false), (1, 15, true), (0, 4, false), (1, 0, false)] {
+            assert!(passes(&mut upload, bytes, false));
+            advance(Duration::from_millis(pause)).await;
+            upload.end_if_due(&mut Context::from_waker(Waker::noop()));
+            assert_eq!(gate.held("noisy").uploads > 0, has_turn, "{bytes} bytes");
+        }
     }
 
     #[tokio::test(start_paused = true)]
