@@ -160,7 +160,7 @@ impl WholeSiteOperator {
 
     pub(super) async fn put(&self, side: SimSide, name: String) -> Result<(), String> {
         self.change_object(side, Call::object(Method::PUT, BUCKET, &name).body(name.clone())).await?;
-        self.model.lock().objects.insert(name);
+        self.model.lock().acknowledge(name, side, self.context.now_ms());
         Ok(())
     }
 

@@ -1,9 +1,10 @@
 //! The runs of the scenario that pair two whole sites. The operator makes [`changes`] to users, keys and buckets, and
 //! switches the sites in between, by force too ([`failover`]), while clients go on ([`meanwhile`]). The [`observer`]
-//! checks *access follows* against the [`model`].
+//! checks *access follows* against the [`model`], and [`lag`] checks *lag is true*.
 
 mod changes;
 mod failover;
+mod lag;
 mod meanwhile;
 mod model;
 mod observer;
@@ -53,6 +54,7 @@ impl WholeSiteOperator {
         self.pair().await;
         for side in SimSide::BOTH {
             tasks.spawn(self.clone().keep_observing(side));
+            tasks.spawn(self.clone().keep_watching(side));
         }
         tasks.spawn(self.clone().keep_prying());
         context.report(self.follow_script().await);

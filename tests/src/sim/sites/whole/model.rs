@@ -71,6 +71,8 @@ pub struct AccessModel {
     pub guarded: Option<GuardedObject>,
     /// The acknowledged objects that no forced promotion has left behind.
     pub objects: BTreeSet<String>,
+    /// The site that acknowledged each object, and the time in Unix milliseconds.
+    acknowledgements: BTreeMap<String, (SimSide, u64)>,
     /// Makes names unique.
     counter: u64,
 }
@@ -79,6 +81,20 @@ impl AccessModel {
     pub fn next_number(&mut self) -> u64 {
         self.counter += 1;
         self.counter
+    }
+
+    pub fn acknowledge(&mut self, object: String, side: SimSide, now_ms: u64) {
+        self.acknowledgements.insert(object.clone(), (side, now_ms));
+        self.objects.insert(object);
+    }
+
+    /// Those of the [`objects`](Self::objects) that `side` acknowledged before a time.
+    pub fn written_before(&self, side: SimSide, before_ms: u64) -> BTreeSet<String> {
+        let is_earlier = |object: &&String| {
+            let (writer, acknowledged_ms) = self.acknowledgements[*object];
+            writer == side && acknowledged_ms < before_ms
+        };
+        self.objects.iter().filter(is_earlier).cloned().collect()
     }
 
     /// Checks a site's settings. `floor` is what it had adopted before they were requested.
