@@ -19,6 +19,8 @@ pub struct FinishedRequest {
     pub path: String,
     pub operation: Operation,
     pub status: StatusCode,
+    /// The S3 error code, if the request failed with one.
+    pub code: Option<String>,
     /// The number of response body bytes that were sent.
     pub sent: u64,
     /// Microseconds from the request headers to the response headers.

@@ -227,6 +227,7 @@ impl Drop for Completion {
             path: self.uri.path().to_owned(),
             operation: self.operation,
             status: self.status,
+            code: self.code.as_ref().map(|ErrorCode(code)| code.to_string()),
             sent: self.sent,
             first_byte_micros: self.first_byte.as_micros() as u64,
             micros: took.as_micros() as u64,

@@ -16,6 +16,9 @@ pub struct TraceLine {
     /// The operation, by its name in the S3 API.
     pub operation: String,
     pub status: u16,
+    /// The S3 error code, if the request failed with one. Release 0.2.0 does not report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub code: Option<String>,
     /// The size of the response body.
     pub sent_bytes: u64,
     /// The time to the response headers, in microseconds.
@@ -34,6 +37,7 @@ impl TraceLine {
             path: ended.path.clone(),
             operation: ended.operation.name().to_owned(),
             status: ended.status.as_u16(),
+            code: ended.code.clone(),
             sent_bytes: ended.sent,
             first_byte_us: ended.first_byte_micros,
             duration_us: ended.micros,
@@ -42,9 +46,27 @@ impl TraceLine {
     }
 
     pub fn text(&self) -> String {
-        let Self { id, method, path, operation, status, sent_bytes, first_byte_us, duration_us, whole } = self;
+        let Self { id, method, path, operation, status, code, sent_bytes, first_byte_us, duration_us, whole } = self;
         let broken = if *whole { "" } else { "  incomplete" };
         let (first, all) = (*first_byte_us as f64 / 1e3, *duration_us as f64 / 1e3);
-        format!("{status} {operation:24} {first:9.2} ms {all:9.2} ms {sent_bytes:>11} B  {method} {path}  {id}{broken}")
+        let measured = format!("{first:9.2} ms {all:9.2} ms {sent_bytes:>11} B");
+        let code = code.as_ref().map(|code| format!("  {code}")).unwrap_or_default();
+        format!("{status} {operation:24} {measured}  {method} {path}  {id}{broken}{code}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_line_ends_with_the_error_code_if_the_gateway_reports_one() {
+        let of_older_release = r#"{"id":"17","method":"GET","path":"/b/k","operation":"GetObject","status":403,
+            "sent_bytes":0,"first_byte_us":1,"duration_us":2,"whole":true}"#;
+        let line: TraceLine = serde_json::from_str(of_older_release).unwrap();
+        assert!(line.text().ends_with("GET /b/k  17"), "{}", line.text());
+
+        let line = TraceLine { code: Some("AccessDenied".to_owned()), ..line };
+        assert!(line.text().ends_with("GET /b/k  17  AccessDenied"), "{}", line.text());
     }
 }

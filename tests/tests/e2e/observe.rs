@@ -68,6 +68,17 @@ async fn a_node_exposes_its_activity() {
         assert!(ids.contains(&Some(id.to_owned())), "{line} is none of {ids:?}");
         assert_eq!((&line["operation"], &line["method"]), (&"CreateBucket".into(), &"PUT".into()), "{line}");
         assert!(line["duration_us"].as_u64() >= line["first_byte_us"].as_u64(), "{line}");
+
+        // A failed request names its cause.
+        s3.call(Call::bucket(Method::GET, "missing")).await?;
+        let failed = loop {
+            let line = tokio::time::timeout(Duration::from_secs(30), lines.next_line()).await??;
+            let line: serde_json::Value = serde_json::from_str(&line.unwrap_or_default())?;
+            if line["path"].as_str().is_some_and(|path| path.starts_with("/missing")) {
+                break line;
+            }
+        };
+        assert_eq!(failed["code"], "NoSuchBucket", "{failed}");
         trace.kill().await?;
         let logged = async || {
             let log = cluster.node(0).log_tail(usize::MAX);
