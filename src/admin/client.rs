@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use holdfast_gateway_store::outbound::{HttpClient, buffered};
+use holdfast_gateway_store::outbound::{HttpClient, HttpError, buffered};
 use holdfast_wire::seam::Net;
 use http::{HeaderMap, Method, Request, Response, StatusCode, Uri, header};
 use http_body_util::{BodyDataStream, BodyExt, Limited};
@@ -42,7 +42,7 @@ pub enum ClientError {
     Invalid(String),
 
     /// The error for a response that cannot be parsed.
-    #[error("the response from {url} does not match this version's admin API")]
+    #[error("the response from {url} does not match this version's admin API (its default port is 9001)")]
     UnexpectedResponse { url: String },
 }
 
@@ -243,7 +243,13 @@ impl AdminClient {
         }
         let request = request.body(buffered(body)).map_err(|_| ClientError::Url(self.config.admin.clone()))?;
         let client = HttpClient::new(self.net.clone());
-        let response = client.send(request).await.map_err(|error| self.unreachable(error))?;
+        let response = client.send(request).await.map_err(|error| match error {
+            // A port with TLS responds to plain HTTP with an alert, or closes the connection.
+            HttpError::Broken(reason) if self.config.admin.starts_with("http://") => {
+                self.unreachable(format!("{reason}; if the port has TLS, use https:// and --ca"))
+            }
+            error => self.unreachable(error),
+        })?;
         Ok((response, client))
     }
 }
@@ -283,6 +289,26 @@ mod tests {
         server.stop().await;
         let error = right.status().await.unwrap_err();
         assert!(matches!(error, ClientError::Unreachable { .. }), "{error}");
+    }
+
+    #[tokio::test]
+    async fn plain_http_to_a_port_with_tls_suggests_https() {
+        use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+        const TLS_ALERT: [u8; 7] = [0x15, 3, 3, 0, 2, 2, 50];
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let client = client(&format!("http://{}", listener.local_addr().unwrap()), None).unwrap();
+        let respond = async {
+            let (mut connection, _) = listener.accept().await.unwrap();
+            connection.read_u8().await.unwrap();
+            connection.write_all(&TLS_ALERT).await.unwrap();
+            connection
+        };
+
+        let (status, _connection) = tokio::join!(client.status(), respond);
+
+        let message = status.unwrap_err().to_string();
+        assert!(message.contains("use https:// and --ca"), "{message}");
     }
 
     #[test]

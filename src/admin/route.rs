@@ -145,6 +145,19 @@ impl RouteSpec {
             }
         }
     }
+
+    /// The first parameter that `path` leaves empty, if the path is otherwise this route's.
+    pub fn empty_parameter(&self, path: &str) -> Option<&'static str> {
+        let segments = || self.path.split('/').zip(path.split('/'));
+        let has_same_length = self.path.split('/').count() == path.split('/').count();
+        let has_same_literals = segments().all(|(wanted, given)| wanted.starts_with('{') || wanted == given);
+        if !has_same_length || !has_same_literals {
+            return None;
+        }
+
+        let mut empty = segments().filter(|(_, given)| given.is_empty());
+        empty.find_map(|(wanted, _)| wanted.strip_prefix('{')?.strip_suffix('}'))
+    }
 }
 
 pub struct RouteRequest {

@@ -43,9 +43,13 @@ impl Api {
             }
             other_method = true;
         }
-        Err(Box::new(match other_method {
-            true => error(StatusCode::METHOD_NOT_ALLOWED, "this path does not support this method"),
-            false => error(StatusCode::NOT_FOUND, "no such resource"),
+
+        // An unset shell variable in a command leaves a parameter empty.
+        let empty_parameter = self.routes.iter().find_map(|route| route.spec.empty_parameter(path));
+        Err(Box::new(match (other_method, empty_parameter) {
+            (true, _) => error(StatusCode::METHOD_NOT_ALLOWED, "this path does not support this method"),
+            (false, Some(name)) => error(StatusCode::NOT_FOUND, &format!("the {} is empty", name.replace('_', " "))),
+            (false, None) => error(StatusCode::NOT_FOUND, "no such resource"),
         }))
     }
 

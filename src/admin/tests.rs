@@ -88,6 +88,21 @@ async fn requests_are_parsed_strictly_and_errors_have_messages() {
 }
 
 #[tokio::test]
+async fn an_empty_parameter_is_named() {
+    let open = server(Some(healthy()), None);
+    for (path, expected) in [
+        ("/v1/buckets/", "the name is empty"),
+        ("/v1/buckets//usage", "the name is empty"),
+        ("/v1/keys/", "the access key is empty"),
+        ("/v1/buckets//nothing", "no such resource"),
+        ("/v1/nothing/", "no such resource"),
+    ] {
+        let (status, body) = ask(&open, "GET", path, &[], "").await;
+        assert_eq!((status, body["error"].as_str().unwrap()), (404, expected), "{path}");
+    }
+}
+
+#[tokio::test]
 async fn every_route_is_described_and_belongs_to_a_command() {
     let (status, document) = ask(&server(Some(healthy()), None), "GET", "/v1/openapi.json", &[], "").await;
     assert_eq!((status, &document["openapi"]), (200, &"3.1.0".into()));
