@@ -9,16 +9,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt, stream};
-use holdfast_cluster::router::{RequestModes, RouteError, Router};
+use holdfast_cluster::router::{RequestModes, RouteError, Router, RouterOptions, UploadedBlob};
 use holdfast_wire::bucket::{AckMode, Bucket};
 use holdfast_wire::condition::{ReadCondition, WriteCondition};
 use holdfast_wire::id::{BlobId, BucketName, ObjectKey};
 use holdfast_wire::object::{Attributes, NewBody};
-use holdfast_wire::placement::Placement;
-use holdfast_wire::request::{GetObject, PutObject, RangeSpec, RootRefusal, Write};
+use holdfast_wire::placement::{self, Placement};
+use holdfast_wire::request::{GetObject, PutObject, RangeSpec, Request, RootRefusal, TrailingField, Write};
 use holdfast_wire::service::Body;
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::setup::Setup;
 use crate::body;
@@ -52,6 +52,8 @@ pub struct Archive(Arc<Mutex<State>>);
 struct State {
     /// One blob in so many is large, if any is.
     large_every: Option<u64>,
+    /// See [`Setup::uploads_through_leader`].
+    through_leader: bool,
     /// Set once the bucket exists.
     target: Option<(Router, Arc<Bucket>)>,
     paused: bool,
@@ -78,7 +80,11 @@ impl Archive {
     /// An empty archive, which has large blobs only if `large` is set.
     pub fn new(setup: Setup, large: bool) -> Self {
         let large_every = large.then(|| LARGE_PACE_MS / setup.upload_every.as_millis() as u64);
-        Self(Arc::new(Mutex::new(State { large_every, ..State::default() })))
+        Self(Arc::new(Mutex::new(State {
+            large_every,
+            through_leader: setup.uploads_through_leader,
+            ..State::default()
+        })))
     }
 
     /// Suspends or resumes the uploads.
@@ -185,7 +191,11 @@ impl Archive {
     async fn upload(&self, number: u64) -> Option<PendingWrite> {
         let (router, bucket) = self.target();
         let body = Body::from(body::make(number, self.len_of(number)));
-        let uploaded = router.upload(&bucket, &key(number), body).await.ok()?;
+        let through_leader = self.0.lock().through_leader;
+        let uploaded = match through_leader {
+            true => upload_through_leader(&router, &bucket, number, body).await?,
+            false => router.upload(&bucket, &key(number), body).await.ok()?,
+        };
         Some(PendingWrite { number, blob: uploaded.id, name_by: uploaded.name_by, uploaded_at: Instant::now() })
     }
 
@@ -210,6 +220,20 @@ impl Archive {
             state.acked_by_all.extend((written.ack == AckMode::All).then_some(blob));
         }
     }
+}
+
+/// Sends a whole body to the shard's leader, once. The simulated gateways have no replica in their process, so their
+/// routers would send the fragments themselves.
+async fn upload_through_leader(router: &Router, bucket: &Bucket, number: u64, body: Body) -> Option<UploadedBlob> {
+    let view = router.membership().view();
+    let group = view.shard_of(placement::hash(bucket.id, bucket.placement, &key(number)))?;
+    let link = view.link(view.leader(group)?.node)?;
+
+    let blob = BlobId(u128::from(Rng::new(number).next_u64()) << 64 | u128::from(number));
+    let patience = RouterOptions::default().deadline;
+    let (response, _call) = link.call(Request::UploadBlob { group, blob, len: TrailingField(body.len) }, body);
+    timeout(patience, response).await.ok()?.ok()?;
+    Some(UploadedBlob { id: blob, name_by: Instant::now() + patience })
 }
 
 /// Creates a bucket whose keys spread over all shards, however long that takes.

@@ -46,6 +46,8 @@ pub struct Setup {
     pub upload_every: Duration,
     /// Whether further uploads ask for `ack=all`.
     pub ack_all: bool,
+    /// Whether the leader receives those blobs whole and distributes them, as it does for the gateway in its own process.
+    pub uploads_through_leader: bool,
     /// The slowest disk's time per blob, in milliseconds. Uploads alone keep it less than half busy.
     slowest_ms: u64,
     /// The set of each node, and what it stands for.
@@ -74,6 +76,8 @@ impl Setup {
             backlog: 4,
             upload_every: Duration::from_millis(200),
             ack_all: rng.percent(50),
+            // The lowest three bits of the seed select the script.
+            uploads_through_leader: scenario == Scenario::Recode && seed / 8 % 2 == 1,
             slowest_ms: *rng.pick(&[1, 10, 40]),
             zones: std::array::from_fn(|at| at as u8 % 3),
             domains: DomainPlan::Zones,
