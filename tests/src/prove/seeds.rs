@@ -66,8 +66,13 @@ pub fn simulate(
 
 /// Verifies that two processes with the same seed behave identically.
 pub fn prove_determinism(sim: &Path) -> Result<(), HarnessError> {
-    let first = simulate(sim, Scenario::Mixed, 7, 4, &[])?;
-    if first == simulate(sim, Scenario::Mixed, 7, 4, &[])? { Ok(()) } else { Err(HarnessError::NotDeterministic) }
+    // With erasure coding, the path of an upload depends on how long the syncs of blobs take.
+    for (scenario, seed, safety) in [(Scenario::Mixed, 7, 4), (Scenario::Recode, 3, 8)] {
+        if simulate(sim, scenario, seed, safety, &[])? != simulate(sim, scenario, seed, safety, &[])? {
+            return Err(HarnessError::NotDeterministic);
+        }
+    }
+    Ok(())
 }
 
 /// The result of one run.

@@ -68,6 +68,12 @@ impl Host {
         }
     }
 
+    /// Runs `work` with the clock of the process. Outside of its runtime, `Instant::now` is the real time.
+    pub fn within(&self, work: impl FnOnce()) {
+        let _runtime = self.runtime.as_ref().map(Runtime::enter);
+        work();
+    }
+
     /// Kills the process immediately.
     pub fn kill(&mut self) {
         drop(self.runtime.take());

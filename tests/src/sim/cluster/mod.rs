@@ -310,7 +310,7 @@ impl Cluster {
             if machine.host.runs() && machine.died.lock().is_some() {
                 self.kill(at);
             } else if machine.host.runs() && !machine.host.is_paused() && !machine.disk.writes_hang() {
-                machine.device.step();
+                machine.host.within(|| machine.device.step());
             }
         }
     }
