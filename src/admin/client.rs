@@ -296,7 +296,7 @@ mod tests {
         use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
         const TLS_ALERT: [u8; 7] = [0x15, 3, 3, 0, 2, 2, 50];
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let listener = TcpNet.listen("127.0.0.1:0").await.unwrap();
         let client = client(&format!("http://{}", listener.local_addr().unwrap()), None).unwrap();
         let respond = async {
             let (mut connection, _) = listener.accept().await.unwrap();
