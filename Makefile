@@ -93,7 +93,7 @@ help:
 dev: toolchain
 	@[ -x "$$CARGO_TARGET_DIR/debug/holdfast" ] || echo 'Building Holdfast for the first time: about six minutes on two cores. The next build takes seconds.'
 	cargo build --locked -p holdfast
-	@echo 'This is an unoptimized development build. For an optimized one (about a quarter of an hour), run: cargo install --locked --path . && holdfast dev'
+	@echo 'This is an unoptimized development build. For an optimized one, which takes much longer to build, run: cargo install --locked --path . && holdfast dev'
 	exec "$$CARGO_TARGET_DIR/debug/holdfast" dev $(ARGS)
 
 # Download the tools while the compiler runs.
