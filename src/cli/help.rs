@@ -1,5 +1,15 @@
 //! The top-level help, and usage errors.
 
+use std::ffi::OsString;
+
+use clap::error::{ContextKind, ContextValue};
+
+/// Words that users expect to be commands, each with a tip. clap would suggest a command with a similar spelling.
+const EXPECTED_COMMANDS: [(&str, &str); 2] = [
+    ("status", "`holdfast cluster status` shows the health of a cluster"),
+    ("upgrade", "docs/upgrade.md has the steps, of which `holdfast cluster finalize` is the last"),
+];
+
 /// Lists the subcommands in titled sections, which clap cannot do. A section is a title and a number of commands.
 pub fn with_sections(command: clap::Command, sections: &[(&str, usize)]) -> clap::Command {
     let (header, literal) = (*command.get_styles().get_header(), *command.get_styles().get_literal());
@@ -15,6 +25,16 @@ pub fn with_sections(command: clap::Command, sections: &[(&str, usize)]) -> clap
     }
     drop(rest);
     command.help_template(format!("{template}\n{header}Options:{header:#}\n{{options}}{{after-help}}"))
+}
+
+/// Replaces the tip of a usage error if the first argument is a command that users expect, but that does not exist.
+pub fn with_tip(mut error: clap::Error, first_argument: Option<&OsString>) -> clap::Error {
+    let expected = EXPECTED_COMMANDS.iter().find(|(word, _)| first_argument.is_some_and(|first| first == word));
+    if let Some((_, tip)) = expected {
+        error.remove(ContextKind::SuggestedSubcommand);
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![(*tip).into()]));
+    }
+    error
 }
 
 /// Condenses a usage error to one line.

@@ -105,7 +105,9 @@ impl Cli {
     /// Parses a command line that starts with the program's name.
     pub fn parse(release: Release, arguments: impl IntoIterator<Item = OsString>) -> Result<Self, clap::Error> {
         let arguments = flags::attach_switch_values(arguments);
-        Self::from_arg_matches(&definition().version(release.describe()).try_get_matches_from(arguments)?)
+        let parsed = definition().version(release.describe()).try_get_matches_from(&arguments);
+        let matches = parsed.map_err(|error| help::with_tip(error, arguments.get(1)))?;
+        Self::from_arg_matches(&matches)
     }
 }
 

@@ -174,6 +174,19 @@ fn invalid_command_lines_are_usage_errors() {
     }
 }
 
+#[test]
+fn commands_that_users_expect_lead_to_the_right_ones() {
+    let message = |line: &str| super::in_one_line(&parse(line).unwrap_err());
+
+    assert_eq!(
+        message("holdfast status"),
+        "unrecognized subcommand 'status' (`holdfast cluster status` shows the health of a cluster)"
+    );
+    assert!(message("holdfast upgrade").contains("`holdfast cluster finalize`"));
+    assert!(!message("holdfast upgrade").contains("migrate"));
+    assert!(!message("holdfast key status").contains("cluster"));
+}
+
 /// Pages that contain commands. `tests/operate/run` executes those that operate a cluster.
 const PAGES: [&str; 47] = [
     include_str!("../../README.md"),

@@ -14,7 +14,8 @@ use super::{ClusterStatus, NodeView};
 /// The maximum number of groups whose pending handover is described.
 const DESCRIBED: usize = 5;
 const UNCOPIED_ADVICE: &str = "check for full disks, and restart nodes that may have these objects. If this takes \
-    long and the objects are lost, delete them and wait for `undelete-minutes`, or use `holdfast cluster remove --lose-data`";
+    long and the objects are lost, delete them and wait until `undelete-minutes` or the bucket's history has passed, \
+    or use `holdfast cluster remove --lose-data`";
 
 /// The progress of a drain or a removal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
