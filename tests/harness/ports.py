@@ -18,10 +18,17 @@ BLOCK = 40
 
 
 def _is_free(port: int) -> bool:
-    try:
-        socket.create_server(("127.0.0.1", port)).close()
-    except OSError:
-        return False
+    """Binds the port without listening on it.
+
+    A process that another thread starts has a copy of the probe until it executes its program. A copy that listens
+    would keep the port from its server, but one that is only bound shares it through SO_REUSEADDR.
+    """
+    with socket.socket() as probe:
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        try:
+            probe.bind(("127.0.0.1", port))
+        except OSError:
+            return False
     return True
 
 

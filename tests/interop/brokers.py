@@ -191,6 +191,7 @@ class KafkaSession(socketserver.StreamRequestHandler):
 class ScriptedKafka(socketserver.ThreadingTCPServer):
     """It requires TLS and the user `ann`, and reports a throttle time after storing the records of any request."""
 
+    allow_reuse_address = True
     daemon_threads, password, throttle_ms = True, "the,passw0rd=", 50
 
     def __init__(self, mechanism):

@@ -156,7 +156,7 @@ impl Webhook {
         self.down().await;
         self.state.behaviour.lock().hangs = false;
         let listener = TcpListener::bind(&self.authority).await?;
-        self.server.lock().spawn(serve(listener, Arc::clone(&self.state)));
+        self.server.lock().spawn(serve(Listener(listener), Arc::clone(&self.state)));
         Ok(())
     }
 
@@ -203,9 +203,19 @@ impl Webhook {
     }
 }
 
-async fn serve(listener: TcpListener, state: Arc<State>) {
+/// Frees its port when it is dropped, even if a process that another test is starting still has a copy of the socket.
+struct Listener(TcpListener);
+
+impl Drop for Listener {
+    fn drop(&mut self) {
+        // Only Linux can shut down a socket that listens.
+        let _ = socket2::SockRef::from(&self.0).shutdown(std::net::Shutdown::Both);
+    }
+}
+
+async fn serve(listener: Listener, state: Arc<State>) {
     let mut connections = JoinSet::new();
-    while let Ok((stream, _)) = listener.accept().await {
+    while let Ok((stream, _)) = listener.0.accept().await {
         while connections.try_join_next().is_some() {}
         let _ = stream.set_nodelay(true);
         let state = Arc::clone(&state);

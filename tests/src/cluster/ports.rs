@@ -3,8 +3,10 @@
 
 use std::fs::File;
 use std::io;
-use std::net::TcpListener;
+use std::net::Ipv4Addr;
 use std::path::Path;
+
+use tokio::net::TcpSocket;
 
 const FIRST: u16 = 12_000;
 const LAST: u16 = 32_000;
@@ -49,7 +51,7 @@ impl Ports {
     fn take_block(dir: &Path, base: u16) -> Option<(u16, File)> {
         let lock = File::options().create(true).append(true).open(dir.join(base.to_string())).ok()?;
         lock.try_lock().ok()?;
-        let free = (base..base + BLOCK).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok());
+        let free = (base..base + BLOCK).all(|port| probe(port).is_ok());
         free.then_some((base, lock))
     }
 
@@ -58,5 +60,34 @@ impl Ports {
         let (block, _) = self.0.get(at / 8).expect("a block has ports for eight nodes");
         let base = block + (at % 8) as u16 * 5;
         NodePorts { peer: base, s3: base + 1, admin: base + 2, ops: base + 3, console: base + 4 }
+    }
+}
+
+/// Binds `port` without listening on it, which fails if a server has it.
+///
+/// A process that another thread starts has a copy of the socket until it executes its program. A copy that listens would
+/// keep the port from its server, but one that is only bound shares it through `SO_REUSEADDR`.
+fn probe(port: u16) -> io::Result<TcpSocket> {
+    let socket = TcpSocket::new_v4()?;
+    socket.set_reuseaddr(true)?;
+    socket.bind((Ipv4Addr::LOCALHOST, port).into())?;
+    Ok(socket)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+
+    use super::*;
+
+    #[test]
+    fn a_probe_finds_a_server_and_does_not_keep_one_from_starting() {
+        let ports = Ports::take().unwrap();
+        let port = ports.of(0).s3;
+
+        let _lingering = probe(port).unwrap();
+        let _server = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).unwrap();
+
+        assert_eq!(probe(port).unwrap_err().kind(), io::ErrorKind::AddrInUse);
     }
 }
