@@ -153,16 +153,12 @@ struct BucketChoice {
 }
 
 impl BucketChoice {
-    /// The named bucket, or all to which the command `applies`.
-    async fn names(
-        &self,
-        client: &AdminClient,
-        applies: fn(&ReplicationStatus) -> bool,
-    ) -> Result<Vec<String>, ClientError> {
+    /// The named bucket, or all that can be demoted or promoted by themselves.
+    async fn to_switch(&self, client: &AdminClient) -> Result<Vec<String>, ClientError> {
         if let Some(name) = &self.bucket {
             return Ok(vec![name.clone()]);
         }
-        Ok(statuses(client, None).await?.into_iter().filter(applies).map(|status| status.bucket).collect())
+        Ok(statuses(client, None).await?.into_iter().filter(switches_alone).map(|status| status.bucket).collect())
     }
 }
 
@@ -186,7 +182,11 @@ impl Run for ReplicateCommand {
                     each(output, names, async |report| link::start(client, report, &options).await).await
                 }
                 ReplicateAction::Verify { buckets, bytes } => {
-                    let (names, bytes_ppm) = (buckets.names(client, sends).await?, bytes.unwrap_or(0));
+                    let names = match buckets.bucket {
+                        Some(name) => vec![name],
+                        None => verify::sent_buckets(statuses(client, None).await?)?,
+                    };
+                    let bytes_ppm = bytes.unwrap_or(0);
                     each(output, names, async |report| verify::verify(client, report, bytes_ppm).await).await
                 }
                 ReplicateAction::Demote { buckets, keep_in, accept } => {
@@ -196,10 +196,10 @@ impl Run for ReplicateCommand {
                         let keep_in = keep_in.as_ref().map(|name| format!("{name}{suffix}"));
                         demote::demote(client, report, &DemoteRequest { keep_in, accept }).await
                     };
-                    each(output, buckets.names(client, switches_alone).await?, demote).await
+                    each(output, buckets.to_switch(client).await?, demote).await
                 }
                 ReplicateAction::Promote { buckets, force } => {
-                    let names = buckets.names(client, switches_alone).await?;
+                    let names = buckets.to_switch(client).await?;
                     each(output, names, async |report| promote(client, report, force).await).await
                 }
                 ReplicateAction::Stop { bucket, force, yes } => {

@@ -1,12 +1,13 @@
 //! `holdfast replicate verify`: requests a pass and waits for it. The pass runs in the cluster.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use holdfast_wire::replication::PassCause;
 use tokio::time::{Instant, sleep};
 
-use super::SENDING;
 use super::batch::{ReplicateReport, statuses};
+use super::sends;
 use crate::admin::client::AdminClient;
 use crate::cluster::status::replication::{PassStatus, ReplicationStatus};
 use crate::command::print::Stream::Stderr;
@@ -17,6 +18,23 @@ use crate::resource::replication::VerifyReplicationRequest;
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// A pass can take hours, so the command must survive an election or a restart of the node that it polls.
 const RECONNECT_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The buckets that `--all` selects. It reports those that this site does not send, and fails if there are no others,
+/// because success would claim a comparison that never ran.
+pub fn sent_buckets(replicated: Vec<ReplicationStatus>) -> Result<Vec<String>, CommandError> {
+    let (sent, skipped): (Vec<_>, Vec<_>) = replicated.into_iter().partition(sends);
+
+    if !skipped.is_empty() {
+        let roles = BTreeSet::from_iter(skipped.iter().map(|status| status.role.as_str()));
+        let roles = Vec::from_iter(roles).join(" or ");
+        let reason = format!("only the sending site can verify, and their role here is {roles}");
+        if sent.is_empty() {
+            return Err(failed(format!("no buckets were verified: {reason}")));
+        }
+        Stderr.line(format!("{} of the buckets are skipped: {reason}.", skipped.len()));
+    }
+    Ok(sent.into_iter().map(|status| status.bucket).collect())
+}
 
 pub async fn verify(client: &AdminClient, report: &mut ReplicateReport, bytes_ppm: u32) -> Result<(), CommandError> {
     let status = sending(statuses(client, Some(&report.bucket)).await?)?;
@@ -48,7 +66,7 @@ pub async fn verify(client: &AdminClient, report: &mut ReplicateReport, bytes_pp
 
 fn sending(mut found: Vec<ReplicationStatus>) -> Result<ReplicationStatus, CommandError> {
     let status = found.pop().ok_or_else(|| failed("the bucket is not replicated"))?;
-    match SENDING.iter().any(|role| role.as_str() == status.role) {
+    match sends(&status) {
         true => Ok(status),
         false => Err(failed(format!("only the sending site can verify, and this bucket's role is {}", status.role))),
     }

@@ -33,6 +33,8 @@ async fn a_rolled_back_standby_is_repaired_while_its_primary_takes_writes() {
         // A pass begins with an announcement, whose time is in whole seconds.
         sleep(Duration::from_secs(1)).await;
         sites.east.run("replicate verify --all").await?;
+        let (code, said) = sites.west.attempt("replicate verify --all").await?;
+        assert!(code == Some(1) && said.contains("their role here is standby"), "{code:?} {said}");
         snapshot.restore(&mut sites.west).await?;
 
         sites.east.attempt("replicate verify verified").await?;
