@@ -1,6 +1,7 @@
 //! Buckets in another store behind the same endpoint: a second Holdfast, and moto, which is an S3 of others.
 
 use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
@@ -9,13 +10,14 @@ use bytes::Bytes;
 use holdfast_tests::client::raw::{Call, Raw, Reply};
 use holdfast_tests::client::sign::Keys;
 use holdfast_tests::client::xml;
+use holdfast_tests::cluster::ports::Ports;
 use holdfast_tests::cluster::{Cluster, Options};
 use holdfast_tests::failure::{Failure, on_cluster};
 use holdfast_tests::rng::Rng;
 use holdfast_tests::wait;
 use http::{Method, StatusCode};
 use serde_json::Value;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
 
 pub type Test = Result<(), Failure>;
@@ -301,12 +303,19 @@ async fn an_unreachable_remote_affects_only_its_buckets() {
     .await;
 }
 
-/// moto's server on a free port, ready to answer promptly.
-pub async fn moto() -> Result<(Child, String), Failure> {
+/// moto's server, which runs until this is dropped.
+pub struct Moto {
+    _process: Child,
+    _ports: Ports,
+}
+
+/// Starts moto, and returns its endpoint once it is ready to answer promptly.
+pub async fn moto() -> Result<(Moto, String), Failure> {
     let tools = std::env::var_os("TOOLS").map(PathBuf::from);
     let tools = tools.or_else(|| std::env::home_dir().map(|home| home.join(".cache/holdfast-tools")));
     let program = tools.ok_or_else(|| Failure::harness("no home directory"))?.join("moto/bin/moto_server");
-    let address = TcpListener::bind("127.0.0.1:0").await?.local_addr()?;
+    let ports = Ports::take()?;
+    let address = SocketAddr::from((Ipv4Addr::LOCALHOST, ports.of(0).s3));
     let server = Command::new(&program)
         .args(["-H", "127.0.0.1", "-p", &address.port().to_string()])
         .stdout(Stdio::null())
@@ -320,7 +329,7 @@ pub async fn moto() -> Result<(Child, String), Failure> {
     // a busy machine is longer than `remote add` waits.
     let keys = Keys { access: "anybody".to_owned(), secret: SECRET.to_owned() };
     done(&mut Raw::new(address.to_string(), keys, Duration::from_secs(60)), Call::bucket(Method::GET, "")).await?;
-    Ok((server, format!("http://{address}")))
+    Ok((Moto { _process: server, _ports: ports }, format!("http://{address}")))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
