@@ -44,7 +44,7 @@ impl BlobReference {
         let detail = match &self.named {
             ReferenceKind::Version(summary) if summary.versioned => format!(" (version {})", summary.version()),
             ReferenceKind::Version(_) => String::new(),
-            ReferenceKind::Deleted(_) => " (deleted, kept for `undelete`)".to_owned(),
+            ReferenceKind::Deleted(_) => " (deleted, kept for `undelete` or a rewind)".to_owned(),
             ReferenceKind::Upload(_) => " (open multipart upload)".to_owned(),
         };
         // Keys may contain control characters, and this text ends up on terminals.
