@@ -92,6 +92,32 @@ async fn all_old_nodes_are_drained_across_a_split_and_their_disks_destroyed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_removal_that_was_interrupted_after_it_delisted_the_node_is_resumed() {
+    on_cluster(options(), async |cluster| -> Test {
+        fill(cluster).await?;
+        let id = cluster.id_of("n3", 0).await?;
+        let resume = format!("cluster remove {id} --resume");
+        let refusal = run(cluster, 0, &resume).await.unwrap_err().to_string();
+        assert!(refusal.contains("is still listed"), "{refusal}");
+
+        // These are the command's first steps. No node can succeed n3, so it is delisted before its groups let it go.
+        let delisted = || async {
+            let step = r#"{"node":"n3","last_spare":true,"no_wait":true}"#.to_owned();
+            let answer = cluster.request(0, Method::POST, "/v1/cluster/remove-node", step).await;
+            let status = cluster.status(0).await.map_err(|error| error.to_string())?;
+            if status.nodes.iter().any(|node| node.id == id) { Err(format!("{answer:?}")) } else { Ok(()) }
+        };
+        wait::until("n3 to be delisted", COMMAND_TIMEOUT, delisted).await?;
+
+        let said = run(cluster, 0, &resume).await?;
+        assert!(said.contains("these nodes remain: n1, n2\n"), "{said}");
+        destroy(cluster, 2)?;
+        read_all(cluster, 0).await
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long: `make prove` runs it, and CI in turn"]
 async fn nodes_are_replaced_and_shards_split_under_load_while_another_node_dies() {
     on_cluster(options(), async |cluster| -> Test {

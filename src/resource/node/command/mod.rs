@@ -1,5 +1,7 @@
 //! `holdfast cluster drain`, `drained`, `rebuild`, `fit` and `remove`.
 
+mod removal;
+
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -7,14 +9,12 @@ use clap::{Subcommand, value_parser};
 use tokio::time::{Instant, sleep};
 
 use super::machine::SelectionError;
-use super::{DrainNode, RemoveNode, machine, ordinal, safety};
+use super::{DrainNode, RemoveNode, machine, ordinal};
 use crate::admin::client::{AdminClient, ClientError};
-use crate::cluster::RemovalRisk;
 use crate::cluster::status::drain::DrainProgress;
 use crate::cluster::status::{ClusterStatus, NodeView, drain};
 use crate::command::api::encode;
-use crate::command::confirm::confirm;
-use crate::command::print::Stream::{Stderr, Stdout};
+use crate::command::print::Stream::Stdout;
 use crate::command::progress::ReportThrottle;
 use crate::command::{CommandError, CommandResult, failed, progress};
 
@@ -88,6 +88,9 @@ pub enum NodeAction {
         /// Remove the node immediately; objects whose only copy is on it are lost
         #[arg(long, visible_alias = "allow-data-loss")]
         lose_data: bool,
+        /// Continue an interrupted removal of a node that is no longer listed; NODE is the id that the removal printed
+        #[arg(long)]
+        resume: bool,
         /// Go ahead even if one zone or machine then holds more voters of a group than may fail
         #[arg(long)]
         allow_shared_zones: bool,
@@ -122,9 +125,10 @@ impl NodeAction {
                 drain_from(client, count, allow_shared_zones).await?
             }
             Self::Fit { count, remove: true, .. } => remove_from(client, count).await?,
-            Self::Remove { node, yes, lose_data, allow_shared_zones } => {
-                remove(client, RemoveNode { node, last_spare: yes, lose_data, no_wait: true, allow_shared_zones })
-                    .await?;
+            Self::Remove { node, resume: true, lose_data, .. } => removal::resume(client, &node, lose_data).await?,
+            Self::Remove { node, yes, lose_data, allow_shared_zones, .. } => {
+                let request = RemoveNode { node, last_spare: yes, lose_data, no_wait: true, allow_shared_zones };
+                removal::run(client, request).await?;
             }
         }
         Ok(ExitCode::SUCCESS)
@@ -309,38 +313,11 @@ async fn remove_from(client: &AdminClient, count: u64) -> Result<(), CommandErro
             }
             // The status may list a node for a moment after its removal.
             if !node.alive && !removed.contains(&node.id) {
-                remove(client, RemoveNode { node: node.name.clone(), no_wait: true, ..RemoveNode::default() }).await?;
+                let request = RemoveNode { node: node.name.clone(), no_wait: true, ..RemoveNode::default() };
+                removal::run(client, request).await?;
                 removed.push(node.id);
             }
         }
         sleep(POLL_INTERVAL).await;
     }
-}
-
-/// Repeats `request` until the node is removed. Asks for confirmation if that costs a group its fault tolerance.
-async fn remove(client: &AdminClient, mut request: RemoveNode) -> Result<(), CommandError> {
-    let status = client.status().await?;
-    let leaving = leaving(&status, &request.node)?;
-    if let Err(costs @ RemovalRisk::LastSpare { .. }) = safety::check(&status, leaving)
-        && !request.last_spare
-        // The server refuses that removal in any case.
-        && safety::fragments(&status, leaving, request.lose_data).is_ok()
-    {
-        request.last_spare = confirm(&format!("{costs}.\nRemove {} anyway?", leaving.name));
-    }
-    let mut progress = client.request("/v1/cluster/remove-node", &request).await?;
-    let mut reporter = ReportThrottle::default();
-    while !matches!(progress, DrainProgress::Removed { .. }) {
-        let text = progress.to_string();
-        if reporter.is_due(&text) {
-            Stderr.lines(&format!("{text}\n"));
-        }
-        sleep(POLL_INTERVAL).await;
-        progress = match progress {
-            DrainProgress::Leaving { id, .. } => client.get(&format!("/v1/cluster/drained?removed={id}")).await?,
-            _ => client.request("/v1/cluster/remove-node", &request).await?,
-        };
-    }
-    Stdout.line(format!("{} is removed", leaving.name));
-    Ok(())
 }
