@@ -125,6 +125,8 @@ const TEXTS: [&str; 20] = [
 ];
 /// CPU time that a document may take, in microseconds. Code that is not optimised has ten times as much.
 const CPU: u64 = if cfg!(debug_assertions) { 500_000 } else { 50_000 };
+/// The further microseconds for each KiB of the request, which instrumented code has to hash and parse.
+const CPU_EACH_KIB: u64 = 100;
 /// The fixed memory allowance of a request, in addition to an allowance per byte.
 const MEMORY: usize = 4 << 20;
 const MEMORY_EACH: usize = 64;
@@ -228,7 +230,8 @@ pub fn run(data: &[u8]) {
         let (answer, held) = measured(|| stand.ask([bytes.clone()]));
         let took = cpu_micros() - before;
         let shown = || format!("{answer:?}\n{}", String::from_utf8_lossy(&bytes));
-        assert!(took <= CPU, "{took} µs of CPU: {}", shown());
+        let allowed = CPU + CPU_EACH_KIB * (bytes.len() as u64 / 1024);
+        assert!(took <= allowed, "{took} µs of CPU: {}", shown());
         assert!(held <= MEMORY + MEMORY_EACH * bytes.len(), "{held} bytes: {}", shown());
         let ours = answer.status >= 500 && answer.status != 501;
         assert!(answer.status >= 200 && !ours, "an error of ours: {}", shown());
