@@ -6,6 +6,7 @@ import json
 import os
 import pathlib
 import re
+import shutil
 import sys
 import tempfile
 import time
@@ -144,7 +145,7 @@ def policy(*statements):
 
 def arguments(about):
     parser = argparse.ArgumentParser(description=about, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--browser", default="/usr/bin/chromium-headless-shell")
+    parser.add_argument("--browser", default=shutil.which("chromium-headless-shell") or "/usr/bin/chromium-headless-shell")
     parser.add_argument("--binary", help="the program that runs a fresh `dev`")
     parser.add_argument("--source", help="take the page's files from this directory, so that nothing has to be built")
     parser.add_argument("checks", nargs="*", help="run these alone")

@@ -1,5 +1,5 @@
 """Tests Holdfast with real MinIO, SeaweedFS, Garage, Vault, OpenBao, NATS, Redis, `mc`, `aws` and `openssl`, which must all be in PATH,
-and with the OpenLDAP that `.ci/slapd` unpacks.
+and with the OpenLDAP that `.ci/tools` unpacks.
 
 `make suite NAME=interop` runs this file. It takes the arguments of unittest, such as `Import` or `-k region`.
 The arguments `outage` and `failover` run the comparisons in outage.py and failover.py instead of the tests, and

@@ -1,4 +1,4 @@
-"""An OpenLDAP server on loopback, from the packages that `.ci/slapd` has unpacked. It needs only the standard library.
+"""An OpenLDAP server on loopback, from the packages that `.ci/tools` has unpacked. It needs only the standard library.
 
     with Slapd(folder) as slapd:
         slapd.add_user("ann")                  # her password is password_of("ann")

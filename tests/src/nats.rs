@@ -2,16 +2,16 @@
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::TcpStream;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::time::Duration;
 
 use serde_json::Value;
 
 use crate::cluster::ports::Ports;
+use crate::cluster::tool;
 use crate::wait;
 
-/// Where Debian installs the server.
-pub const PROGRAM: &str = "/usr/sbin/nats-server";
+pub const PROGRAM: &str = "nats-server";
 pub const USER: &str = "ann";
 const WITHIN: Duration = Duration::from_secs(30);
 
@@ -49,7 +49,7 @@ impl NatsServer {
 
     /// Starts the server on the same port and data.
     pub async fn restart(&mut self) -> io::Result<()> {
-        let mut command = Command::new(PROGRAM);
+        let mut command = tool::command(PROGRAM);
         command.args(["--config", "nats.conf", "--log", "log"]).current_dir(self.directory.path());
         self.child = Some(command.stdin(Stdio::null()).spawn()?);
         let probe = async || self.jetstream("INFO", "").map(drop).map_err(|error| error.to_string());

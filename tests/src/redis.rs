@@ -126,7 +126,11 @@ impl RedisServer {
     }
 
     fn run(&mut self) -> bool {
+        // The replica's unit tests include this file, so it cannot use `cluster::tool`.
+        let variable = |name: &str| std::env::var(name).unwrap_or_default();
+        let tools = std::env::var("TOOLS").unwrap_or_else(|_| format!("{}/.cache/holdfast-tools", variable("HOME")));
         let mut command = Command::new("redis-server");
+        command.env("PATH", format!("{}:{tools}/bin", variable("PATH")));
         command.args(["--bind", "127.0.0.1", "--port", &self.port.to_string(), "--save", ""]);
         command.arg("--dir").arg(self.directory.path()).args(["--logfile", "log"]).args(&self.extra);
         let spawned = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();

@@ -4,7 +4,8 @@
 
 use std::fmt::Display;
 use std::io::Write;
-use std::process::Command;
+
+use crate::cluster::tool;
 
 /// What a test may need from the machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,7 +28,7 @@ pub enum Need {
     Ptrace,
     /// A temporary directory whose file system tells what is in the page cache.
     PageCache,
-    /// A program that `make tools` installs from this package, if the distribution has it.
+    /// A program that `make tools` unpacks from this package, if the distribution has it.
     Package(&'static str),
 }
 
@@ -56,14 +57,21 @@ impl Need {
                 test "$scope" = 0 -o "$scope" -lt 3 -a $((caps >> 19 & 1)) = 1 && { ! command -v strace || strace true; }"#
                 .to_owned(),
             Self::PageCache => r#"stat -f -c %T "$1" | grep -qE '^(ext2/ext3|xfs)$'"#.to_owned(),
-            Self::Package(name) => format!("LC_ALL=C apt-cache policy {name} | grep -q 'Candidate: [0-9]'"),
+            // Only the package lists of `.ci/unpack` can prove that there is no such package. The system may have none.
+            Self::Package(name) => format!(
+                r#"command -v apt-cache || exit 1
+                test -e "$TOOLS/apt/updated" || exit 0
+                policy=$(LC_ALL=C apt-cache -c "$TOOLS/apt/config" policy {name}) || exit 0
+                echo "$policy" | grep -q 'Candidate: [0-9]'"#
+            ),
         }
     }
 
     fn is_available(self) -> bool {
         let dir = tempfile::tempdir().expect("a temporary directory");
-        let script = format!("PATH=$PATH:/usr/sbin:/sbin; {}", self.probe());
-        let done = Command::new("sh").args(["-c", &script, "sh"]).arg(dir.path()).output();
+        let script = self.probe();
+        let done =
+            tool::command("sh").args(["-c", &script, "sh"]).arg(dir.path()).env("TOOLS", tool::directory()).output();
         done.expect("a shell runs").status.success()
     }
 }

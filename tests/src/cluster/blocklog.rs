@@ -16,7 +16,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use crate::cluster::disk::Kind;
-use crate::cluster::tool::run;
+use crate::cluster::tool::{self, run};
 
 const MAGIC: u64 = 0x006a_7366_7773_6872;
 const FLUSH: u64 = 1;
@@ -43,7 +43,7 @@ impl Recorder {
             File::create(path)?.set_len(bytes)?;
         }
         std::fs::create_dir_all(&mount)?;
-        let mut command = Command::new("qemu-storage-daemon");
+        let mut command = tool::command("qemu-storage-daemon");
         for node in [
             format!("driver=file,node-name=disk,filename={}", disk.display()),
             format!("driver=file,node-name=log,filename={}", log.display()),

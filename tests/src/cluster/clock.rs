@@ -3,6 +3,8 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use crate::cluster::tool;
+
 /// The library's paths in common distributions.
 const PLACES: [&str; 3] = [
     "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1",
@@ -12,7 +14,7 @@ const PLACES: [&str; 3] = [
 
 /// The clock of every process that is started with its environment.
 pub struct Clock {
-    library: &'static str,
+    library: String,
     file: PathBuf,
 }
 
@@ -22,7 +24,10 @@ impl Clock {
     /// # Errors
     /// Where the library is missing: the fault cannot be installed on this machine.
     pub fn make(dir: &Path) -> io::Result<Self> {
-        let library = PLACES.into_iter().find(|place| Path::new(place).exists());
+        let unpacked = tool::directory().join("packages/faketime");
+        let mut places =
+            PLACES.into_iter().flat_map(|place| [place.to_owned(), format!("{}{place}", unpacked.display())]);
+        let library = places.find(|place| Path::new(place).exists());
         let library = library.ok_or_else(|| io::Error::other("libfaketime is not installed"))?;
         let own = Self { library, file: dir.join("wall-clock") };
         own.jump(0)?;
@@ -33,8 +38,8 @@ impl Clock {
     pub fn env(&self) -> Vec<(String, String)> {
         let file = self.file.display().to_string();
         [
-            ("LD_PRELOAD", self.library),
-            ("FAKETIME_TIMESTAMP_FILE", &file),
+            ("LD_PRELOAD", self.library.as_str()),
+            ("FAKETIME_TIMESTAMP_FILE", file.as_str()),
             ("FAKETIME_NO_CACHE", "1"),
             ("FAKETIME_DONT_FAKE_MONOTONIC", "1"),
             ("DONT_FAKE_MONOTONIC", "1"),

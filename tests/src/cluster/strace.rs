@@ -3,8 +3,10 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
+
+use crate::cluster::tool;
 
 /// The timeout for attaching to every thread.
 const ATTACHED_WITHIN: Duration = Duration::from_secs(10);
@@ -21,7 +23,7 @@ impl Strace {
     /// # Errors
     /// Where strace is missing or may not attach: the fault cannot be installed on this machine.
     pub fn attach(pid: u32, arguments: &[&str], log: &Path) -> io::Result<Self> {
-        let mut command = Command::new("strace");
+        let mut command = tool::command("strace");
         command.args(["-f", "-qq", "-s", "2100", "-p", &pid.to_string(), "-o"]).arg(log).args(arguments);
         let tracer = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
         let mut own = Self { tracer, log: log.into() };

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use holdfast_tests::client::plain::exchange;
 use holdfast_tests::client::raw::{Call, Raw};
 use holdfast_tests::client::sign::Keys;
-use holdfast_tests::cluster::{Cluster, Options, binary};
+use holdfast_tests::cluster::{Cluster, Options, binary, tool};
 use holdfast_tests::failure::{Failure, on_cluster};
 use holdfast_tests::skip::{Need, skip};
 use holdfast_tests::wait;
@@ -28,8 +28,7 @@ const SPREAD: Duration = Duration::from_secs(5);
 /// The timeout of a browser script.
 const LIMIT: Duration = Duration::from_secs(900);
 /// The first opens no window for each session, which is most of the CPU time of the others.
-const BROWSERS: [&str; 4] =
-    ["/usr/bin/chromium-headless-shell", "/usr/bin/chromium", "/usr/bin/chromium-browser", "/usr/bin/google-chrome"];
+const BROWSERS: [&str; 4] = ["chromium-headless-shell", "chromium", "chromium-browser", "google-chrome"];
 
 /// A simulated browser session.
 #[derive(Clone, Default)]
@@ -354,13 +353,13 @@ async fn every_console_shows_the_traffic_of_all_gateways() {
 
 /// Runs a script of `tests/console` with a real browser.
 async fn in_a_browser(script: &str, args: &[&str], keys: Option<&Keys>) -> Test {
-    let Some(browser) = BROWSERS.into_iter().find(|path| Path::new(path).exists()) else {
+    let Some(browser) = BROWSERS.into_iter().find_map(tool::find) else {
         skip(Need::Package("chromium-headless-shell"), script, &"no Chromium is installed");
         return Ok(());
     };
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("console").join(script);
     let mut command = Command::new(python());
-    command.arg("-B").arg(script).args(["--browser", browser]).args(args).kill_on_drop(true);
+    command.arg("-B").arg(script).arg("--browser").arg(browser).args(args).kill_on_drop(true);
     if let Some(keys) = keys {
         command.env("CONSOLE_ACCESS_KEY", &keys.access).env("CONSOLE_SECRET_KEY", &keys.secret);
     }
@@ -404,9 +403,7 @@ async fn people_sign_in_by_key_provider_and_proxy() {
 
 #[tokio::test]
 async fn people_of_a_directory_sign_in_and_manage_their_keys() {
-    let python = python();
-    let tools = python.ancestors().nth(3).expect("it lies in clients/bin");
-    if !tools.join("slapd/usr/sbin/slapd").exists() {
+    if !tool::directory().join("slapd/usr/sbin/slapd").exists() {
         skip(Need::Package("slapd"), "directory.py", &"OpenLDAP is not installed");
         return;
     }

@@ -3,13 +3,12 @@
 
 use std::fs;
 use std::io::ErrorKind;
-use std::process::Command;
 use std::time::Duration;
 
 use holdfast_tests::client::raw::{Call, Raw};
 use holdfast_tests::client::sign::Keys;
 use holdfast_tests::cluster::ports::NodePorts;
-use holdfast_tests::cluster::{CHANGE_WITHIN, Cluster, Options};
+use holdfast_tests::cluster::{CHANGE_WITHIN, Cluster, Options, tool};
 use holdfast_tests::failure::Failure;
 use holdfast_tests::skip::{Need, skip};
 use holdfast_tests::{body, wait};
@@ -146,7 +145,7 @@ fn systemd_accepts_both_units() {
         fs::write(dir.path().join(name), unit.replace("/usr/bin/holdfast", "/bin/true")).unwrap();
         dir.path().join(name)
     });
-    let output = match Command::new("systemd-analyze").args(["verify", "--man=no"]).args(units).output() {
+    let output = match tool::command("systemd-analyze").args(["verify", "--man=no"]).args(units).output() {
         Err(error) if error.kind() == ErrorKind::NotFound => {
             return skip(Need::Package("systemd"), "verifying the systemd units", &error);
         }

@@ -8,8 +8,8 @@ use std::process::Stdio;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use holdfast_tests::client::raw::{Call, Raw};
-use holdfast_tests::cluster::Cluster;
 use holdfast_tests::cluster::ports::Ports;
+use holdfast_tests::cluster::{Cluster, tool};
 use holdfast_tests::failure::{Failure, on_cluster};
 use holdfast_tests::nats::{self, NatsServer};
 use holdfast_tests::redis::RedisServer;
@@ -144,7 +144,8 @@ impl Queue for RedisServer {
 
     async fn entries(&mut self) -> Result<Vec<Entry>, Failure> {
         let url = format!("{}/2", self.url());
-        let text = output(Command::new("redis-cli").args(["-u", &url, "--raw", "XRANGE", "s3", "-", "+"])).await?;
+        let mut cli = Command::from(tool::command("redis-cli"));
+        let text = output(cli.args(["-u", &url, "--raw", "XRANGE", "s3", "-", "+"])).await?;
         let lines: Vec<_> = text.trim().lines().collect();
         let entry = |lines: &[&str]| match *lines {
             [_, "id", id, "key", key, "event", event] => {
@@ -198,7 +199,7 @@ impl Queue for NatsServer {
 
 /// Runs [`deliver`] against NATS. `wrong` is a topic and a password.
 async fn deliver_to_nats(scheme: &str, wrong: (&str, &str), cause: &str) {
-    if !Path::new(nats::PROGRAM).exists() {
+    if tool::find(nats::PROGRAM).is_none() {
         return skip(Need::Package("nats-server"), "delivery to NATS", &"it is not installed");
     }
     on_cluster(one(), async |cluster: &mut Cluster| -> Test {

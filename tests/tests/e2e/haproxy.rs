@@ -4,8 +4,8 @@
 use std::process::Stdio;
 use std::time::Duration;
 
-use holdfast_tests::cluster::Options;
 use holdfast_tests::cluster::ports::Ports;
+use holdfast_tests::cluster::{Options, tool};
 use holdfast_tests::failure::{Failure, on_cluster};
 use holdfast_tests::skip::{Need, skip};
 use holdfast_tests::wait;
@@ -16,7 +16,6 @@ use tokio::time::timeout;
 
 type Test = Result<(), Failure>;
 
-const HAPROXY: &str = "/usr/sbin/haproxy";
 const WITHIN: Duration = Duration::from_secs(20);
 
 fn one_node() -> Options {
@@ -52,16 +51,16 @@ async fn a_refusal_before_the_body_ends_with_its_connection() {
 
 #[tokio::test]
 async fn haproxy_closes_the_connection_of_a_client_that_withholds_its_body() {
-    if !std::path::Path::new(HAPROXY).exists() {
+    let Some(haproxy) = tool::find("haproxy") else {
         return skip(Need::Package("haproxy"), "a refused upload behind HAProxy", &"it is not installed");
-    }
+    };
     on_cluster(one_node(), async |cluster| -> Test {
         let ports = Ports::take()?;
         let (front, back) = (format!("127.0.0.1:{}", ports.of(0).s3), &cluster.gateways()[0]);
         let config = cluster.dir().join("haproxy.cfg");
         let timeouts = "timeout connect 1m\n timeout client 1m\n timeout server 1m";
         std::fs::write(&config, format!("listen s3\n mode http\n {timeouts}\n bind {front}\n server n1 {back}\n"))?;
-        let mut command = Command::new(HAPROXY);
+        let mut command = Command::new(&haproxy);
         let _haproxy =
             command.args(["-db", "-n", "50", "-f"]).arg(&config).stdin(Stdio::null()).kill_on_drop(true).spawn()?;
         let listening = async || TcpStream::connect(&front).await.map(drop).map_err(|error| error.to_string());

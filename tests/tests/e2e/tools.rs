@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use holdfast_tests::cluster::{Cluster, Options};
+use holdfast_tests::cluster::{Cluster, Options, tool};
 use holdfast_tests::failure::{Failure, on_cluster};
 use holdfast_tests::skip::{Need, skip};
 use tokio::process::Command;
@@ -15,11 +15,9 @@ const REQUIRED: &str = "boto3,s3cmd";
 const BESIDES: &str = "rclone,restic";
 const LIMIT: Duration = Duration::from_secs(300);
 
-/// The Python that has them: `TOOLS` is the Makefile's.
+/// The Python that has them.
 pub fn python() -> PathBuf {
-    let tools = std::env::var_os("TOOLS").map(PathBuf::from);
-    let tools = tools.or_else(|| std::env::home_dir().map(|home| home.join(".cache/holdfast-tools")));
-    tools.expect("a home directory").join("clients/bin/python")
+    tool::directory().join("clients/bin/python")
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -30,7 +28,7 @@ async fn what_tools_wrote_comes_back_byte_for_byte() {
     on_cluster(options, async |cluster: &mut Cluster| -> Result<(), Failure> {
         let python = python();
         let beside = python.parent().expect("it lies in a directory");
-        let path = format!("{}:{}", beside.display(), std::env::var("PATH").unwrap_or_default());
+        let path = format!("{}:{}", beside.display(), tool::search_path());
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("compat/matrix.py");
         let mut command = Command::new(&python);
         command.arg("-B").arg(script).args(["--endpoint", &format!("http://{}", cluster.gateways()[0])]);
