@@ -9,6 +9,8 @@ import urllib.request
 
 from bench import ACCESS, MIB, REGION, SECRET, Absent
 
+AWS_V2 = os.environ.get("COMPAT_AWS_V2", "/usr/bin/aws")
+
 
 def awscli(bench):
     """mb, sync both ways, cp, presign, rm, rb"""
@@ -24,7 +26,7 @@ def awscli(bench):
 
 def awscli2(bench):
     """version 2: mb, sync both ways, cp, presign, head, rm, rb"""
-    tool = os.environ.get("COMPAT_AWS_V2", "/usr/bin/aws")
+    tool = AWS_V2
     if not os.path.exists(tool) or "aws-cli/2" not in bench.run(tool, "--version"):
         raise Absent
     tree, bucket = bench.tree("tree"), f"s3://{bench.bucket}"
@@ -133,7 +135,7 @@ def s3fs(bench):
         shutil.rmtree(f"{mount}/tree")
         assert os.listdir(mount) == []
     finally:
-        subprocess.run(["fusermount", "-u", mount], capture_output=True)
+        subprocess.run([shutil.which("fusermount") or "fusermount3", "-u", mount], capture_output=True)
 
 
 def terraform(bench):

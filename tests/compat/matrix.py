@@ -17,7 +17,7 @@ import time
 from pathlib import Path
 
 from bench import ACCESS, SECRET, Absent, Bench, first_line, package
-from commands import awscli, awscli2, rclone, restic, s3cmd, s3fs, terraform
+from commands import AWS_V2, awscli, awscli2, rclone, restic, s3cmd, s3fs, terraform
 from harness.processes import NO_RETRIES, OFFLINE, Dev
 from libraries import boto3_, deltalake_, duckdb_, pyarrow_, pyiceberg_
 from sdks import go, go_version, javascript, javascript_version
@@ -27,7 +27,7 @@ END = "<!-- end -->"
 
 TOOLS = [
     ("aws CLI", awscli, lambda: first_line("aws", "--version").split(" ")[0].partition("/")[2]),
-    ("aws CLI v2", awscli2, lambda: first_line("/usr/bin/aws", "--version").split(" ")[0].partition("/")[2]),
+    ("aws CLI v2", awscli2, lambda: first_line(AWS_V2, "--version").split(" ")[0].partition("/")[2]),
     ("boto3, s3transfer", boto3_, lambda: package("boto3")),
     ("s3cmd", s3cmd, lambda: first_line("s3cmd", "--version").rpartition(" ")[2]),
     ("rclone", rclone, lambda: first_line("rclone", "version").rpartition(" ")[2]),

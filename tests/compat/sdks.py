@@ -7,9 +7,9 @@ import shutil
 from bench import Absent, first_line
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-# Where `.ci/compat-test` has npm put the packages, and Debian its Go sources.
+# Where `.ci/compat-test` puts npm's packages and Debian's Go sources.
 NODE_MODULES = os.environ.get("COMPAT_NODE_MODULES", "")
-GOCODE = "/usr/share/gocode"
+GOCODE = os.environ.get("COMPAT_GOCODE", "/usr/share/gocode")
 GO_SDK = f"{GOCODE}/src/github.com/aws/aws-sdk-go-v2"
 
 
@@ -36,7 +36,7 @@ def go(bench):
     if not os.path.isdir(GO_SDK):
         raise Absent
     # Debian's sources are for GOPATH: nothing is fetched.
-    build = {"GO111MODULE": "off", "GOPATH": GOCODE, "GOCACHE": bench.path("gocache"), "GOFLAGS": ""}
+    build = {"GO111MODULE": "off", "GOPATH": f"{GOCODE}:/usr/share/gocode", "GOCACHE": bench.path("gocache"), "GOFLAGS": ""}
     bench.run("go", "build", "-o", bench.path("trip"), f"{HERE}/trip.go", **build)
     assert bench.run(bench.path("trip"), bench.bucket).strip().endswith("done")
 
