@@ -32,10 +32,9 @@ use holdfast_wire::usage::{QuotaShare, Usage};
 use serde::{Deserialize, Serialize};
 
 use super::feed::ReaderId;
-use crate::format::NEWEST;
 
-/// The format versions that an envelope can have.
-const FORMAT_VERSIONS: RangeInclusive<u8> = 1..=NEWEST as u8;
+/// The format versions that an envelope can have. A replica stops at any other entry, so it cannot diverge.
+const FORMAT_VERSIONS: RangeInclusive<u8> = 1..=holdfast_wire::format::NEWEST;
 /// The variant index of [`Command::CodedWrite`].
 const CODED_WRITE: u32 = 20;
 
@@ -96,6 +95,9 @@ impl Envelope {
     pub fn decode(bytes: &[u8]) -> Result<Self, EnvelopeDecodeError> {
         match bytes.split_first() {
             Some((format, rest)) if FORMAT_VERSIONS.contains(format) => match postcard::take_from_bytes(rest) {
+                Ok((Self { command: Command::Finalize { format: raised }, .. }, _)) if raised > *format => {
+                    Err(EnvelopeDecodeError)
+                }
                 Ok((envelope, [])) => Ok(envelope),
                 Ok(_) | Err(_) => Err(EnvelopeDecodeError),
             },

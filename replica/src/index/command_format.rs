@@ -10,7 +10,7 @@ use holdfast_wire::encryption::format::is_kms_default;
 use holdfast_wire::feed::{FeedChange, FeedSettings};
 use holdfast_wire::format::{
     EARLY_SPLIT_FORMAT, EXTENDED_FEED_FORMAT, HISTORY_FORMAT, IDENTITY_ROWS_FORMAT, KMS_FORMAT, LIFECYCLE_TURNS_FORMAT,
-    LOCKED_MOVE_FORMAT, NEWEST, OWNER_FORMAT, PIN_FORMAT, REWIND_FORMAT, SITE_CHANGES_FORMAT, SITE_FORMAT,
+    LOCKED_MOVE_FORMAT, OWNER_FORMAT, PIN_FORMAT, REWIND_FORMAT, SITE_CHANGES_FORMAT, SITE_FORMAT,
     STATED_DEFAULTS_FORMAT, VOTER_BATCH_FORMAT,
 };
 use holdfast_wire::identity::{IdentityChange, IdentityEdit};
@@ -62,7 +62,7 @@ impl Command {
             Self::InstallTerm(_) => SITE_CHANGES_FORMAT,
             Self::Resume => HISTORY_FORMAT,
             Self::RaiseFormat { .. } => 4,
-            Self::Finalize { format } => (*format).clamp(5, NEWEST),
+            Self::Finalize { format } => (*format).max(5),
             Self::TrimHistory { .. } => REWIND_FORMAT,
         }
     }

@@ -4,7 +4,7 @@
 
 use super::{AccessSettings, SiteScope, SiteSnapshot};
 use crate::configuration::Document;
-use crate::format::{BASELINE, STATED_DEFAULTS_FORMAT};
+use crate::format::{SITE_FORMAT, STATED_DEFAULTS_FORMAT};
 use crate::identity::{EntityKind, Identities, IdentityChange, RecordName};
 
 impl AccessSettings {
@@ -42,10 +42,12 @@ impl SiteScope {
         changes
     }
 
-    /// Names one of the replicated records that a standby lacks until it is finalized, and says what to do.
+    /// Names one of the replicated records that a standby with [`SITE_FORMAT`] lacks, and says what to do.
+    ///
+    /// Replicas store the text as the outcome of a log entry, so it must not change.
     pub fn withheld(&self, identities: &Identities) -> Option<String> {
         let is_withheld = |name: &&String| {
-            identity_format((EntityKind::Policy, name.as_str())) > BASELINE
+            identity_format((EntityKind::Policy, name.as_str())) > SITE_FORMAT
                 && self.shares(identities, EntityKind::Policy, name)
         };
         let name = identities.policies.keys().find(is_withheld)?;

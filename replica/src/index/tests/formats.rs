@@ -2,6 +2,7 @@
 
 use holdfast_wire::bucket::BucketState;
 use holdfast_wire::erasure::CodeWidth;
+use holdfast_wire::format::NEWEST;
 use holdfast_wire::heartbeat::NodeInfo;
 use holdfast_wire::id::{Epoch, NodeId, RequestId, Seq, VersionId};
 use holdfast_wire::identity::{AccessKey, Identities, User};
@@ -317,4 +318,20 @@ fn further_splits_follow_the_record_of_one_split() {
         assert_eq!(hex(&encoded), bytes);
         assert_eq!(decode::<Splits>(&encoded).unwrap().under_way(), under_way);
     }
+}
+
+#[test]
+fn a_raise_to_an_unknown_format_is_not_read_as_a_raise_to_a_known_one() {
+    let raise = |format| Envelope { request: None, now_ms: 1, command: Command::Finalize { format } };
+    for format in 5..=NEWEST {
+        let bytes = raise(format).encode();
+        assert_eq!(bytes[0], format);
+        assert_eq!(Envelope::decode(&bytes), Ok(raise(format)));
+    }
+
+    let mut unknown = raise(NEWEST + 1).encode().to_vec();
+    assert!(Envelope::decode(&unknown).is_err());
+
+    unknown[0] = NEWEST;
+    assert!(Envelope::decode(&unknown).is_err());
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_wire::format::{NEWEST, TENANT_FORMAT};
 use holdfast_wire::id::{BucketId, BucketName};
 use holdfast_wire::replication::{Era, PassCause, SiteAnnouncement, SiteId};
 use holdfast_wire::site::{
@@ -310,4 +311,25 @@ fn a_stranger_at_the_address_of_the_standby_does_not_erase_what_that_has_confirm
     east.change(confirm(None)).unwrap();
     assert!(!east.read(SiteQuery::Link).progress.is_forgotten_by(older));
     assert_eq!(east.index.replications(ProgressSelection::All).unwrap()[0].complete_ms, None);
+}
+
+/// Replicas store and hash the outcome, so even its text must be that of release 0.3.0.
+#[test]
+fn a_demotion_is_refused_until_the_standby_has_the_tenants() {
+    const REASON: &str = "the standby lacks the records that need a later data format, such as \
+        \"holdfast,tenant-of,ann\"; upgrade that site and run `holdfast cluster finalize` there";
+
+    for format in TENANT_FORMAT..=NEWEST {
+        let (mut east, mut west) = Site::pair();
+        east.log.apply(&east.index, 10, Command::Finalize { format });
+        let assignment = east.index.identities().assign_tenant("ann", Some("shop")).unwrap();
+        east.identities(vec![assignment]).unwrap();
+
+        assert_eq!(east.change(SiteChange::BeginDemote), refused(SiteRefusal::TooEarly(REASON.to_owned())));
+        assert_eq!(east.role(), SiteRole::Primary);
+
+        west.log.apply(&west.index, 10, Command::Finalize { format: TENANT_FORMAT });
+        east.transfer(&mut west, PageStart::All, |_, _| {}).unwrap();
+        assert_eq!(east.change(SiteChange::BeginDemote), Ok(()));
+    }
 }
