@@ -187,10 +187,12 @@ mod tests {
         check().unwrap();
         assert_eq!(std::fs::read_to_string(dir.path().join("format")).unwrap(), "1\n");
         check().unwrap();
-        std::fs::write(dir.path().join("format"), "6\n").unwrap();
+        let newer = NEWEST + 1;
+        std::fs::write(dir.path().join("format"), format!("{newer}\n")).unwrap();
         let refusal = check().unwrap_err().to_string();
         assert!(
-            refusal.contains("newer version") && refusal.contains("format 6, this version supports up to 5"),
+            refusal.contains("newer version")
+                && refusal.contains(&format!("format {newer}, this version supports up to {NEWEST}")),
             "{refusal}"
         );
         for damaged in ["", "one", "0", "1 2", "-1"] {
@@ -198,8 +200,11 @@ mod tests {
             assert!(matches!(check(), Err(FormatError::Damaged(_))), "{damaged:?}");
         }
         std::fs::write(dir.path().join("format"), "1\n").unwrap();
-        super::check(&RealFiles, dir.path(), 6).unwrap();
-        assert!(matches!(check(), Err(FormatError::Newer { found: 6, known: 5, .. })), "there is no way back");
+        super::check(&RealFiles, dir.path(), newer).unwrap();
+        assert!(
+            matches!(check(), Err(FormatError::Newer { found, known: NEWEST, .. }) if found == newer),
+            "there is no way back"
+        );
     }
 
     #[test]

@@ -2,6 +2,9 @@
 //!
 //! Release N speaks protocol N and reads the formats up to N. It raises older data to [`BASELINE`] at once, and only
 //! finalizing raises it to [`NEWEST`]. The replica's `index::command_format` gives the format of every log command.
+//!
+//! These numbers move with each release. Code that applies the log must compare with the format of a feature instead, or
+//! replicas of two releases would diverge. `tests/tests/rules/formats.rs` checks that.
 
 use std::net::IpAddr;
 
@@ -13,8 +16,11 @@ use crate::handshake::VERSION;
 pub const NEWEST: u8 = VERSION;
 /// The newest format of the previous release. Only adjacent releases connect, so every possible peer reads it.
 pub const BASELINE: u8 = NEWEST - 1;
+/// The baseline of the previous release. A cluster that it has not finalized keeps this format until a node of this
+/// release leads the root group, so a caller cannot assume more.
+pub const PREVIOUS_BASELINE: u8 = BASELINE - 1;
 /// The release to which a cluster can be rolled back until it is finalized.
-pub const PREVIOUS_RELEASE: &str = "0.2.0";
+pub const PREVIOUS_RELEASE: &str = "0.3.0";
 
 /// The path that takes the cluster's format, and returns a [`FormatReport`] once the node has adopted it. Releases
 /// before format 5 do not know it.

@@ -26,7 +26,7 @@ use crate::seam::{Connection, Random};
 
 /// The protocol version of this release. Increment it in every release that changes the messages between processes; the
 /// previous version must remain supported.
-pub const VERSION: u8 = 5;
+pub const VERSION: u8 = 6;
 
 const MAGIC: [u8; 3] = *b"HFP";
 const CLIENT_HELLO: usize = 4 + 32 + 16 + 8;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use holdfast_wire::error::CallError;
-use holdfast_wire::format::BASELINE;
+use holdfast_wire::format::PREVIOUS_BASELINE;
 use holdfast_wire::id::{GroupId, RequestId};
 use holdfast_wire::identity::{Identities, IdentityChange, IdentityRefusal};
 use holdfast_wire::request::{Request, Response, RootRefusal, RootRequest};
@@ -86,8 +86,8 @@ impl Router {
     ) -> Result<Response, CallError> {
         // A leader of the previous release would take a newer record for a policy and commit it, and the upgraded
         // replicas would then raise their format.
-        let needed = changes.iter().map(IdentityChange::format).fold(BASELINE, u8::max);
-        if needed > BASELINE && !self.reaches_format(needed).await {
+        let needed = changes.iter().map(IdentityChange::format).fold(PREVIOUS_BASELINE, u8::max);
+        if needed > PREVIOUS_BASELINE && !self.reaches_format(needed).await {
             let reason = format!("this request needs data format {needed}: run `holdfast cluster finalize`");
             return Err(CallError::Unavailable { reason });
         }

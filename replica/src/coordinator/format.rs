@@ -34,7 +34,7 @@ pub async fn finalize(
     Ok(Response::Done)
 }
 
-/// Answers a node of the previous release, which asks before one of its shards uses that release's newest format.
+/// Answers the requests with which release 0.2.0 raised the format. They never finalize the cluster.
 pub async fn confirm_baseline(coordinator: &Coordinator, deadline: Instant) -> Result<Response, CallError> {
     coordinator.member.group(GroupId::ROOT)?.raise_format(BASELINE, deadline).await.map(|()| Response::Done)
 }

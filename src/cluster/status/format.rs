@@ -84,24 +84,31 @@ mod tests {
 
     #[test]
     fn a_rollback_is_promised_only_if_every_node_has_reported_the_older_format() {
-        let upgraded = status(Some(4), [Some(4); 3]);
-        assert_eq!(line(&upgraded).unwrap(), "format 4; rollback to 0.2.0 is possible");
+        let upgraded = status(Some(5), [Some(5); 3]);
+        assert_eq!(line(&upgraded).unwrap(), "format 5; rollback to 0.3.0 is possible");
         assert_eq!((upgraded.health, upgraded.todo.len()), (Health::Ok, 0));
 
-        let unreported = status(Some(4), [Some(4), Some(4), None]);
-        assert_eq!(line(&unreported).unwrap(), "format 4; the upgrade is not finalized");
+        let unreported = status(Some(5), [Some(5), Some(5), None]);
+        assert_eq!(line(&unreported).unwrap(), "format 5; the upgrade is not finalized");
 
-        assert_eq!(line(&status(Some(5), [Some(5), Some(4), Some(4)])).unwrap(), "format 5");
-        assert_eq!(line(&status(None, [Some(4); 3])), None);
+        assert_eq!(line(&status(Some(6), [Some(6), Some(5), Some(5)])).unwrap(), "format 6");
+        assert_eq!(line(&status(None, [Some(5); 3])), None);
+    }
+
+    #[test]
+    fn a_shard_that_is_ahead_of_a_root_group_of_the_previous_release_needs_no_action() {
+        let mixed = status(Some(4), [Some(5), Some(5), Some(4)]);
+        assert_eq!(line(&mixed).unwrap(), "format 4; rollback to 0.3.0 is possible");
+        assert_eq!((mixed.health, mixed.todo.len()), (Health::Ok, 0));
     }
 
     #[test]
     fn an_interrupted_finalization_names_the_node_that_is_ahead() {
-        let interrupted = status(Some(4), [Some(4), Some(5), Some(4)]);
-        assert_eq!(line(&interrupted).unwrap(), "format 4; the upgrade is not finalized");
+        let interrupted = status(Some(5), [Some(5), Some(6), Some(5)]);
+        assert_eq!(line(&interrupted).unwrap(), "format 5; the upgrade is not finalized");
         assert_eq!(
             interrupted.todo,
-            ["run `holdfast cluster finalize`: n2 already has format 5 and cannot be rolled back"]
+            ["run `holdfast cluster finalize`: n2 already has format 6 and cannot be rolled back"]
         );
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use futures::future::join_all;
 use holdfast_wire::error::CallError;
-use holdfast_wire::format::{BASELINE, FORMAT_REPORT, FormatReport, NEWEST};
+use holdfast_wire::format::{FORMAT_REPORT, FormatReport, NEWEST, PREVIOUS_BASELINE};
 use holdfast_wire::heartbeat::NodeInfo;
 use holdfast_wire::id::GroupId;
 use holdfast_wire::request::RootRequest;
@@ -111,10 +111,10 @@ async fn commit(cluster: &Cluster, nodes: &[NodeInfo], format: u8) -> Result<(),
     Ok(())
 }
 
-/// The format that the cluster is known to have, or to be getting without a command.
+/// The format that the cluster is known to have, or to be getting without a command, whichever release leads it.
 pub fn known_format(cluster: &Cluster) -> u8 {
     let reported = cluster.view().and_then(|view| FormatView::of(&view));
-    reported.map_or(BASELINE, |format| format.current.max(BASELINE))
+    reported.map_or(PREVIOUS_BASELINE, |format| format.current.max(PREVIOUS_BASELINE))
 }
 
 /// Tells the nodes the cluster's committed format, and collects their reports.
@@ -130,7 +130,9 @@ fn obstacles(reports: &[NodeReport<'_>], format: u8) -> Vec<String> {
     let mut gateways = BTreeSet::new();
     for (NodeInfo { name, .. }, report) in reports {
         match report {
-            Ok(report) if report.newest >= format => {
+            // The node's older callers are one release behind it, so they read the format too.
+            Ok(report) if report.newest > format => {}
+            Ok(report) if report.newest == format => {
                 callers.extend(report.older_callers.iter().map(ToString::to_string));
                 gateways.extend(&report.older_gateways);
             }
@@ -230,6 +232,7 @@ fn text(&Finalized { previous, format, dry_run }: &Finalized) -> String {
 mod tests {
     use std::sync::Arc;
 
+    use holdfast_wire::format::BASELINE;
     use holdfast_wire::handshake::ClusterSecret;
     use holdfast_wire::seam::{Net, Seams, TcpNet};
 
@@ -274,6 +277,25 @@ mod tests {
         assert_eq!(obstacles_of([upgraded(&[], &["g1"]), upgraded(&[], &[]), upgraded(&[], &[])]), [""; 0]);
     }
 
+    #[test]
+    fn the_previous_release_is_no_obstacle_to_its_own_format() {
+        let previous =
+            |callers: &[&str]| upgraded(callers, &[]).map(|report| FormatReport { newest: BASELINE, ..report });
+        let responses = [upgraded(&["10.0.0.2"], &["g1"]), previous(&[]), previous(&["10.0.0.9"])];
+        let view = healthy();
+        let reports: Vec<_> = view.layout.nodes.iter().zip(responses).collect();
+
+        assert_eq!(obstacles(&reports, BASELINE), ["an older release is connected from 10.0.0.9"]);
+    }
+
+    #[tokio::test]
+    async fn a_cluster_that_the_previous_release_has_not_finalized_is_not_taken_for_finalized() {
+        let mut view = healthy();
+        view.heartbeats[0].0.cluster_format = Some(PREVIOUS_BASELINE);
+
+        assert_eq!(known_format(&cluster(Some(view))), PREVIOUS_BASELINE);
+    }
+
     #[tokio::test]
     async fn a_node_without_the_route_is_reported_as_an_older_release() {
         let listener = TcpNet.listen("127.0.0.1:0").await.unwrap();
@@ -310,6 +332,6 @@ mod tests {
         }
 
         let refused = finalize(&cluster, FinalizeRequest { format: Some(NEWEST + 1), dry_run: false }).await;
-        assert!(refused.unwrap_err().to_string().contains("reads formats up to 5"));
+        assert!(refused.unwrap_err().to_string().contains(&format!("reads formats up to {NEWEST}")));
     }
 }

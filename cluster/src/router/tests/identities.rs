@@ -24,7 +24,7 @@ async fn submit(format: Option<u8>, change: IdentityChange) -> Result<bool, Stri
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_record_of_the_newest_format_is_sent_only_to_a_finalized_cluster() {
+async fn a_record_is_sent_only_to_a_cluster_that_has_its_format() {
     let limits = || RecordName::TenantLimits("shop").set(Some("requests=5".to_owned()));
 
     for format in [None, Some(4)] {

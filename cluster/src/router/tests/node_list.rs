@@ -2,7 +2,7 @@
 
 use holdfast_wire::bucket::ReadMode;
 use holdfast_wire::error::CallError;
-use holdfast_wire::format::{BASELINE, LIST_SHARDS_FORMAT};
+use holdfast_wire::format::LIST_SHARDS_FORMAT;
 use holdfast_wire::heartbeat::Heartbeat;
 use holdfast_wire::id::NodeId;
 use holdfast_wire::placement::{HashRange, Placement, range_of_prefix};
@@ -66,7 +66,7 @@ impl Bench {
 /// Run it with `--nocapture` for the table in docs/results/benchmarks.md.
 #[tokio::test(start_paused = true)]
 async fn a_listing_sends_one_request_to_each_node_once_the_cluster_is_finalized() {
-    for (nodes, format) in [(3, BASELINE), (3, LIST_SHARDS_FORMAT), (12, LIST_SHARDS_FORMAT)] {
+    for (nodes, format) in [(3, LIST_SHARDS_FORMAT - 1), (3, LIST_SHARDS_FORMAT), (12, LIST_SHARDS_FORMAT)] {
         for shards in [1, 16, 256] {
             let bench = divided(nodes, shards as u64, format).await;
             assert_eq!(bench.count_keys(RequestModes::default()).await, Ok(shards));
@@ -75,7 +75,7 @@ async fn a_listing_sends_one_request_to_each_node_once_the_cluster_is_finalized(
             let reads = requests.iter().flat_map(shards_in).count();
             println!("format {format}, {nodes} nodes, {shards} shards: {} requests, {reads} reads", requests.len());
             assert_eq!(reads, shards);
-            if format == BASELINE {
+            if format < LIST_SHARDS_FORMAT {
                 assert!(requests.iter().all(|request| matches!(request, Request::Read(_))));
             } else {
                 assert!(bench.fleet.nodes.iter().all(|node| node.calls().len() <= 1));

@@ -140,7 +140,10 @@ async fn a_command_of_a_newer_format_is_refused_until_the_cluster_is_finalized()
     };
 
     let refused = propose().await.unwrap_err().to_string();
-    assert!(refused.contains("needs data format 5") && refused.contains("holdfast cluster finalize"), "{refused}");
+    assert!(
+        refused.contains(&format!("needs data format {NEWEST}")) && refused.contains("holdfast cluster finalize"),
+        "{refused}"
+    );
     assert_eq!(cluster.finalize(&[1, 2]).await, Response::RootRefused(RootRefusal::UncheckedNode("n3".to_owned())));
     cluster.until_all_have_format(BASELINE).await;
 
