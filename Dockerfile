@@ -2,7 +2,7 @@
 # `--target minio` builds the drop-in replacement for MinIO's images (docs/minio.md), which adds a shell, curl and mc.
 # `make image` builds the default image and that one with the local compiler, without pulling anything.
 #
-#   docker build -t holdfast:dev --build-arg VERSION=0.3.0 --build-arg REVISION="$(git rev-parse HEAD)" .
+#   docker build -t holdfast:dev --build-arg VERSION=0.4.0 --build-arg REVISION="$(git rev-parse HEAD)" .
 #   docker run -p 9000:9000 holdfast:dev dev
 #   docker run --read-only --user 123456:0 --cap-drop ALL -v holdfast:/data -p 9000:9000 \
 #     -e HOLDFAST_ROOT_ACCESS_KEY=root -e HOLDFAST_ROOT_SECRET_KEY="$(openssl rand -hex 24)" holdfast:dev

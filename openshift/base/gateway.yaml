@@ -36,7 +36,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: holdfast, app.kubernetes.io/component: gateway}
       containers:
         - name: holdfast
-          image: ghcr.io/holdfast-s3/holdfast:0.3.0
+          image: ghcr.io/holdfast-s3/holdfast:0.4.0
           imagePullPolicy: IfNotPresent
           args: [gateway]
           envFrom:

@@ -41,7 +41,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: holdfast, app.kubernetes.io/component: replica}
       containers:
         - name: holdfast
-          image: ghcr.io/holdfast-s3/holdfast:0.3.0
+          image: ghcr.io/holdfast-s3/holdfast:0.4.0
           imagePullPolicy: IfNotPresent
           args: [replica]
           envFrom:

@@ -10,7 +10,7 @@ EVERYTHING = {
     "replicas": {"fit": "always"},
     "backup": {"enabled": True, "place": "s3://backups"},
     "provision": {"buckets": [{"name": "logs"}]},
-    "cluster": {"format": 5},
+    "cluster": {"format": 6},
 }
 
 
@@ -139,7 +139,7 @@ def finalize() -> None:
     made = render(EVERYTHING)
     job = made["Job", "shop-finalize"]
     template = job["spec"]["template"]
-    must(template["spec"]["containers"][0]["args"][:5] == ["cluster", "finalize", "--yes", "--format", "5"], "finalize to the given format")
+    must(template["spec"]["containers"][0]["args"][:5] == ["cluster", "finalize", "--yes", "--format", "6"], "finalize to the given format")
     must(pod(made) == pod(render(EVERYTHING | {"cluster": {}})), "restart no pod for finalizing")
 
     annotations = [made["Job", f"shop-{name}"]["metadata"]["annotations"] for name in ("post-upgrade", "finalize", "provision")]

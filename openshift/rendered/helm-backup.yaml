@@ -9,7 +9,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: backup
 spec:
@@ -32,7 +32,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   podSelector:
@@ -79,7 +79,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   maxUnavailable: 1
@@ -98,7 +98,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 automountServiceAccountToken: false
 ---
@@ -111,7 +111,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: replica
 data: {}
@@ -125,7 +125,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
   annotations: {service.beta.openshift.io/inject-cabundle: "true"}
 ---
@@ -138,7 +138,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
   annotations: {service.beta.openshift.io/serving-cert-secret-name: holdfast-peers-tls}
 spec:
@@ -161,7 +161,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
   annotations:
     service.beta.openshift.io/serving-cert-secret-name: holdfast-s3-tls
@@ -182,7 +182,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: replica
 spec:
@@ -205,7 +205,7 @@ spec:
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: holdfast
         app.kubernetes.io/part-of: holdfast
-        app.kubernetes.io/version: 0.3.0
+        app.kubernetes.io/version: 0.4.0
     spec:
       serviceAccountName: holdfast
       automountServiceAccountToken: false
@@ -235,7 +235,7 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
       containers:
         - name: holdfast
-          image: "ghcr.io/holdfast-s3/holdfast:0.3.0"
+          image: "ghcr.io/holdfast-s3/holdfast:0.4.0"
           imagePullPolicy: IfNotPresent
           args: [server]
           envFrom:
@@ -364,7 +364,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: backup
 spec:
@@ -392,7 +392,7 @@ spec:
             app.kubernetes.io/managed-by: Helm
             app.kubernetes.io/name: holdfast
             app.kubernetes.io/part-of: holdfast
-            app.kubernetes.io/version: 0.3.0
+            app.kubernetes.io/version: 0.4.0
         spec:
           restartPolicy: Never
           serviceAccountName: holdfast
@@ -403,7 +403,7 @@ spec:
             seccompProfile: {type: RuntimeDefault}
           initContainers:
             - name: gateway
-              image: "ghcr.io/holdfast-s3/holdfast:0.3.0"
+              image: "ghcr.io/holdfast-s3/holdfast:0.4.0"
               imagePullPolicy: IfNotPresent
               restartPolicy: Always
               args: [gateway, --background=false, --s3-listen, "127.0.0.1:9000", --linger-seconds, "0"]
@@ -467,7 +467,7 @@ spec:
                 - {name: ca, mountPath: /etc/holdfast/ca, readOnly: true}
                 - {name: tls, mountPath: /etc/holdfast/tls, readOnly: true}
             - name: create
-              image: "ghcr.io/holdfast-s3/holdfast:0.3.0"
+              image: "ghcr.io/holdfast-s3/holdfast:0.4.0"
               imagePullPolicy: IfNotPresent
               args: [backup, create, "s3://holdfast-backups/objects", --allow-incomplete]
               env: &place
@@ -486,7 +486,7 @@ spec:
                 requests: {cpu: 100m, memory: 128Mi}
                 limits: {memory: 512Mi}
             - name: verify
-              image: "ghcr.io/holdfast-s3/holdfast:0.3.0"
+              image: "ghcr.io/holdfast-s3/holdfast:0.4.0"
               imagePullPolicy: IfNotPresent
               args: [backup, verify, "s3://holdfast-backups/objects", --sample, "1", --allow-incomplete]
               env: *place
@@ -500,7 +500,7 @@ spec:
                 limits: {memory: 512Mi}
           containers:
             - name: prune
-              image: "ghcr.io/holdfast-s3/holdfast:0.3.0"
+              image: "ghcr.io/holdfast-s3/holdfast:0.4.0"
               imagePullPolicy: IfNotPresent
               args: [backup, prune, "s3://holdfast-backups/objects", --keep, "14"]
               env: *place
@@ -514,7 +514,7 @@ spec:
                 limits: {memory: 512Mi}
             # Fails the Job if the backup lacks objects, without keeping it from being verified and the others pruned.
             - name: completeness
-              image: "ghcr.io/holdfast-s3/holdfast:0.3.0"
+              image: "ghcr.io/holdfast-s3/holdfast:0.4.0"
               imagePullPolicy: IfNotPresent
               args: [backup, verify, "s3://holdfast-backups/objects"]
               env: *place
@@ -547,7 +547,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
   annotations:
     haproxy.router.openshift.io/timeout: 10m

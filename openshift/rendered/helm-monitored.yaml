@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   podSelector:
@@ -55,7 +55,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   maxUnavailable: 1
@@ -74,7 +74,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 automountServiceAccountToken: false
 ---
@@ -87,7 +87,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: replica
 data: {}
@@ -101,7 +101,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     grafana_dashboard: "1"
 data:
@@ -1936,7 +1936,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
   annotations: {service.beta.openshift.io/inject-cabundle: "true"}
 ---
@@ -1949,7 +1949,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
   annotations: {service.beta.openshift.io/serving-cert-secret-name: holdfast-peers-tls}
 spec:
@@ -1972,7 +1972,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
   annotations:
     service.beta.openshift.io/serving-cert-secret-name: holdfast-s3-tls
@@ -1993,7 +1993,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: replica
 spec:
@@ -2016,7 +2016,7 @@ spec:
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: holdfast
         app.kubernetes.io/part-of: holdfast
-        app.kubernetes.io/version: 0.3.0
+        app.kubernetes.io/version: 0.4.0
     spec:
       serviceAccountName: holdfast
       automountServiceAccountToken: false
@@ -2046,7 +2046,7 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
       containers:
         - name: holdfast
-          image: "ghcr.io/holdfast-s3/holdfast:0.3.0"
+          image: "ghcr.io/holdfast-s3/holdfast:0.4.0"
           imagePullPolicy: IfNotPresent
           args: [server]
           envFrom:
@@ -2175,7 +2175,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     team: storage
 spec:
@@ -2517,7 +2517,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
   annotations:
     haproxy.router.openshift.io/timeout: 10m
@@ -2538,7 +2538,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     team: storage
 spec:

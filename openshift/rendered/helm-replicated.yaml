@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   podSelector:
@@ -56,7 +56,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   maxUnavailable: 1
@@ -75,7 +75,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 automountServiceAccountToken: false
 ---
@@ -88,7 +88,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: replica
 data: {}
@@ -102,7 +102,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: provision
 data:
@@ -140,7 +140,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
   annotations: {service.beta.openshift.io/inject-cabundle: "true"}
 ---
@@ -153,7 +153,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
   annotations: {service.beta.openshift.io/serving-cert-secret-name: holdfast-peers-tls}
 spec:
@@ -176,7 +176,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
   annotations:
     service.beta.openshift.io/serving-cert-secret-name: holdfast-s3-tls
@@ -197,7 +197,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: replica
 spec:
@@ -220,7 +220,7 @@ spec:
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: holdfast
         app.kubernetes.io/part-of: holdfast
-        app.kubernetes.io/version: 0.3.0
+        app.kubernetes.io/version: 0.4.0
     spec:
       serviceAccountName: holdfast
       automountServiceAccountToken: false
@@ -250,7 +250,7 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
       containers:
         - name: holdfast
-          image: "ghcr.io/holdfast-s3/holdfast:0.3.0"
+          image: "ghcr.io/holdfast-s3/holdfast:0.4.0"
           imagePullPolicy: IfNotPresent
           args: [server]
           envFrom:
@@ -375,12 +375,12 @@ apiVersion: batch/v1
 kind: Job
 metadata:
   # A Job cannot be changed, so other values replace it.
-  name: holdfast-pair-854b30f3
+  name: holdfast-pair-e1f19b0a
   labels:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: pair
 spec:
@@ -394,7 +394,7 @@ spec:
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: holdfast
         app.kubernetes.io/part-of: holdfast
-        app.kubernetes.io/version: 0.3.0
+        app.kubernetes.io/version: 0.4.0
     spec:
       restartPolicy: Never
       serviceAccountName: holdfast
@@ -405,7 +405,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       initContainers:
         - name: gateway
-          image: "ghcr.io/holdfast-s3/holdfast:0.3.0"
+          image: "ghcr.io/holdfast-s3/holdfast:0.4.0"
           imagePullPolicy: IfNotPresent
           restartPolicy: Always
           args: [gateway, --background=false, --s3-listen, "127.0.0.1:9000", --linger-seconds, "0"]
@@ -470,7 +470,7 @@ spec:
             - {name: tls, mountPath: /etc/holdfast/tls, readOnly: true}
       containers:
         - name: provision
-          image: "ghcr.io/holdfast-s3/holdfast:0.3.0"
+          image: "ghcr.io/holdfast-s3/holdfast:0.4.0"
           imagePullPolicy: IfNotPresent
           args: [provision, /etc/holdfast/provision/provision.toml, --wait]
           ports: []
@@ -515,7 +515,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
   annotations:
     haproxy.router.openshift.io/timeout: 10m
@@ -536,7 +536,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: provision
   annotations:
@@ -557,7 +557,7 @@ spec:
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: holdfast
         app.kubernetes.io/part-of: holdfast
-        app.kubernetes.io/version: 0.3.0
+        app.kubernetes.io/version: 0.4.0
     spec:
       restartPolicy: Never
       serviceAccountName: holdfast
@@ -568,7 +568,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       initContainers:
         - name: gateway
-          image: "ghcr.io/holdfast-s3/holdfast:0.3.0"
+          image: "ghcr.io/holdfast-s3/holdfast:0.4.0"
           imagePullPolicy: IfNotPresent
           restartPolicy: Always
           args: [gateway, --background=false, --s3-listen, "127.0.0.1:9000", --linger-seconds, "0"]
@@ -633,7 +633,7 @@ spec:
             - {name: tls, mountPath: /etc/holdfast/tls, readOnly: true}
       containers:
         - name: provision
-          image: "ghcr.io/holdfast-s3/holdfast:0.3.0"
+          image: "ghcr.io/holdfast-s3/holdfast:0.4.0"
           imagePullPolicy: IfNotPresent
           args: [provision, /etc/holdfast/provision/provision.toml, --allow-pending]
           ports: []

@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   podSelector:
@@ -56,7 +56,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   maxUnavailable: 1
@@ -75,7 +75,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 automountServiceAccountToken: false
 ---
@@ -88,7 +88,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: replica
 data: {}
@@ -102,7 +102,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: provision
 data:
@@ -123,7 +123,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
   annotations: {service.beta.openshift.io/inject-cabundle: "true"}
 ---
@@ -136,7 +136,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
   annotations: {service.beta.openshift.io/serving-cert-secret-name: holdfast-peers-tls}
 spec:
@@ -159,7 +159,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
   annotations:
     service.beta.openshift.io/serving-cert-secret-name: holdfast-s3-tls
@@ -180,7 +180,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: replica
 spec:
@@ -203,7 +203,7 @@ spec:
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: holdfast
         app.kubernetes.io/part-of: holdfast
-        app.kubernetes.io/version: 0.3.0
+        app.kubernetes.io/version: 0.4.0
     spec:
       serviceAccountName: holdfast
       automountServiceAccountToken: false
@@ -233,7 +233,7 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
       containers:
         - name: holdfast
-          image: "ghcr.io/holdfast-s3/holdfast:0.3.0"
+          image: "ghcr.io/holdfast-s3/holdfast:0.4.0"
           imagePullPolicy: IfNotPresent
           args: [server]
           envFrom:
@@ -358,12 +358,12 @@ apiVersion: batch/v1
 kind: Job
 metadata:
   # A Job cannot be changed, so other values replace it.
-  name: holdfast-pair-d9fa2a44
+  name: holdfast-pair-6c8c28c1
   labels:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: pair
 spec:
@@ -377,7 +377,7 @@ spec:
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: holdfast
         app.kubernetes.io/part-of: holdfast
-        app.kubernetes.io/version: 0.3.0
+        app.kubernetes.io/version: 0.4.0
     spec:
       restartPolicy: Never
       serviceAccountName: holdfast
@@ -388,7 +388,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       initContainers:
         - name: gateway
-          image: "ghcr.io/holdfast-s3/holdfast:0.3.0"
+          image: "ghcr.io/holdfast-s3/holdfast:0.4.0"
           imagePullPolicy: IfNotPresent
           restartPolicy: Always
           args: [gateway, --background=false, --s3-listen, "127.0.0.1:9000", --linger-seconds, "0"]
@@ -453,7 +453,7 @@ spec:
             - {name: tls, mountPath: /etc/holdfast/tls, readOnly: true}
       containers:
         - name: provision
-          image: "ghcr.io/holdfast-s3/holdfast:0.3.0"
+          image: "ghcr.io/holdfast-s3/holdfast:0.4.0"
           imagePullPolicy: IfNotPresent
           args: [provision, /etc/holdfast/provision/provision.toml, --wait]
           ports: []
@@ -495,7 +495,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
   annotations:
     haproxy.router.openshift.io/timeout: 10m
@@ -516,7 +516,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: provision
   annotations:
@@ -537,7 +537,7 @@ spec:
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: holdfast
         app.kubernetes.io/part-of: holdfast
-        app.kubernetes.io/version: 0.3.0
+        app.kubernetes.io/version: 0.4.0
     spec:
       restartPolicy: Never
       serviceAccountName: holdfast
@@ -548,7 +548,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       initContainers:
         - name: gateway
-          image: "ghcr.io/holdfast-s3/holdfast:0.3.0"
+          image: "ghcr.io/holdfast-s3/holdfast:0.4.0"
           imagePullPolicy: IfNotPresent
           restartPolicy: Always
           args: [gateway, --background=false, --s3-listen, "127.0.0.1:9000", --linger-seconds, "0"]
@@ -613,7 +613,7 @@ spec:
             - {name: tls, mountPath: /etc/holdfast/tls, readOnly: true}
       containers:
         - name: provision
-          image: "ghcr.io/holdfast-s3/holdfast:0.3.0"
+          image: "ghcr.io/holdfast-s3/holdfast:0.4.0"
           imagePullPolicy: IfNotPresent
           args: [provision, /etc/holdfast/provision/provision.toml, --allow-pending]
           ports: []

@@ -158,7 +158,7 @@ spec:
         envFrom:
         - configMapRef:
             name: holdfast
-        image: ghcr.io/holdfast-s3/holdfast:0.3.0
+        image: ghcr.io/holdfast-s3/holdfast:0.4.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
           failureThreshold: 6
@@ -326,7 +326,7 @@ spec:
         envFrom:
         - configMapRef:
             name: holdfast
-        image: ghcr.io/holdfast-s3/holdfast:0.3.0
+        image: ghcr.io/holdfast-s3/holdfast:0.4.0
         imagePullPolicy: IfNotPresent
         lifecycle:
           preStop:
@@ -477,7 +477,7 @@ spec:
             envFrom:
             - configMapRef:
                 name: holdfast-backup
-            image: ghcr.io/holdfast-s3/holdfast:0.3.0
+            image: ghcr.io/holdfast-s3/holdfast:0.4.0
             imagePullPolicy: IfNotPresent
             name: prune
             ports: []
@@ -511,7 +511,7 @@ spec:
             envFrom:
             - configMapRef:
                 name: holdfast-backup
-            image: ghcr.io/holdfast-s3/holdfast:0.3.0
+            image: ghcr.io/holdfast-s3/holdfast:0.4.0
             imagePullPolicy: IfNotPresent
             name: completeness
             ports: []
@@ -561,7 +561,7 @@ spec:
               value: /etc/holdfast/peer-tls/tls.crt
             - name: HOLDFAST_PEER_KEY
               value: /etc/holdfast/peer-tls/tls.key
-            image: ghcr.io/holdfast-s3/holdfast:0.3.0
+            image: ghcr.io/holdfast-s3/holdfast:0.4.0
             imagePullPolicy: IfNotPresent
             name: gateway
             ports:
@@ -613,7 +613,7 @@ spec:
             envFrom:
             - configMapRef:
                 name: holdfast-backup
-            image: ghcr.io/holdfast-s3/holdfast:0.3.0
+            image: ghcr.io/holdfast-s3/holdfast:0.4.0
             imagePullPolicy: IfNotPresent
             name: create
             ports: []
@@ -650,7 +650,7 @@ spec:
             envFrom:
             - configMapRef:
                 name: holdfast-backup
-            image: ghcr.io/holdfast-s3/holdfast:0.3.0
+            image: ghcr.io/holdfast-s3/holdfast:0.4.0
             imagePullPolicy: IfNotPresent
             name: verify
             ports: []

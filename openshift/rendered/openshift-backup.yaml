@@ -181,7 +181,7 @@ spec:
         envFrom:
         - configMapRef:
             name: holdfast
-        image: ghcr.io/holdfast-s3/holdfast:0.3.0
+        image: ghcr.io/holdfast-s3/holdfast:0.4.0
         imagePullPolicy: IfNotPresent
         lifecycle:
           preStop:
@@ -353,7 +353,7 @@ spec:
             envFrom:
             - configMapRef:
                 name: holdfast-backup
-            image: ghcr.io/holdfast-s3/holdfast:0.3.0
+            image: ghcr.io/holdfast-s3/holdfast:0.4.0
             imagePullPolicy: IfNotPresent
             name: prune
             ports: []
@@ -387,7 +387,7 @@ spec:
             envFrom:
             - configMapRef:
                 name: holdfast-backup
-            image: ghcr.io/holdfast-s3/holdfast:0.3.0
+            image: ghcr.io/holdfast-s3/holdfast:0.4.0
             imagePullPolicy: IfNotPresent
             name: completeness
             ports: []
@@ -437,7 +437,7 @@ spec:
               value: /etc/holdfast/peer-tls/tls.key
             - name: HOLDFAST_PEER_CA
               value: /etc/holdfast/ca/service-ca.crt
-            image: ghcr.io/holdfast-s3/holdfast:0.3.0
+            image: ghcr.io/holdfast-s3/holdfast:0.4.0
             imagePullPolicy: IfNotPresent
             name: gateway
             ports:
@@ -492,7 +492,7 @@ spec:
             envFrom:
             - configMapRef:
                 name: holdfast-backup
-            image: ghcr.io/holdfast-s3/holdfast:0.3.0
+            image: ghcr.io/holdfast-s3/holdfast:0.4.0
             imagePullPolicy: IfNotPresent
             name: create
             ports: []
@@ -529,7 +529,7 @@ spec:
             envFrom:
             - configMapRef:
                 name: holdfast-backup
-            image: ghcr.io/holdfast-s3/holdfast:0.3.0
+            image: ghcr.io/holdfast-s3/holdfast:0.4.0
             imagePullPolicy: IfNotPresent
             name: verify
             ports: []

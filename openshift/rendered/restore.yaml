@@ -76,7 +76,7 @@ spec:
         envFrom:
         - configMapRef:
             name: holdfast-backup
-        image: ghcr.io/holdfast-s3/holdfast:0.3.0
+        image: ghcr.io/holdfast-s3/holdfast:0.4.0
         imagePullPolicy: IfNotPresent
         name: restore
         ports: []

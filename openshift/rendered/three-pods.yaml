@@ -166,7 +166,7 @@ spec:
         envFrom:
         - configMapRef:
             name: holdfast
-        image: ghcr.io/holdfast-s3/holdfast:0.3.0
+        image: ghcr.io/holdfast-s3/holdfast:0.4.0
         imagePullPolicy: IfNotPresent
         lifecycle:
           preStop:

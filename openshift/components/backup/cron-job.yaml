@@ -35,7 +35,7 @@ spec:
             seccompProfile: {type: RuntimeDefault}
           initContainers:
             - name: gateway
-              image: ghcr.io/holdfast-s3/holdfast:0.3.0
+              image: ghcr.io/holdfast-s3/holdfast:0.4.0
               imagePullPolicy: IfNotPresent
               # A sidecar: it runs alongside the commands and stops with them.
               restartPolicy: Always
@@ -76,7 +76,7 @@ spec:
                 - {name: peer-tls, mountPath: /etc/holdfast/peer-tls, readOnly: true}
                 - {name: ca, mountPath: /etc/holdfast/ca, readOnly: true}
             - name: create
-              image: ghcr.io/holdfast-s3/holdfast:0.3.0
+              image: ghcr.io/holdfast-s3/holdfast:0.4.0
               imagePullPolicy: IfNotPresent
               args: [backup, create, $(PLACE), --allow-incomplete]
               envFrom: &place
@@ -90,7 +90,7 @@ spec:
               securityContext: *security
               resources: *resources
             - name: verify
-              image: ghcr.io/holdfast-s3/holdfast:0.3.0
+              image: ghcr.io/holdfast-s3/holdfast:0.4.0
               imagePullPolicy: IfNotPresent
               args: [backup, verify, $(PLACE), --sample, $(VERIFY_PERCENT), --allow-incomplete]
               envFrom: *place
@@ -100,7 +100,7 @@ spec:
               resources: *resources
           containers:
             - name: prune
-              image: ghcr.io/holdfast-s3/holdfast:0.3.0
+              image: ghcr.io/holdfast-s3/holdfast:0.4.0
               imagePullPolicy: IfNotPresent
               args: [backup, prune, $(PLACE), --keep, $(KEEP)]
               envFrom: *place
@@ -110,7 +110,7 @@ spec:
               resources: *resources
             # Fails the Job if the backup lacks objects, without keeping it from being verified and the others pruned.
             - name: completeness
-              image: ghcr.io/holdfast-s3/holdfast:0.3.0
+              image: ghcr.io/holdfast-s3/holdfast:0.4.0
               imagePullPolicy: IfNotPresent
               args: [backup, verify, $(PLACE)]
               envFrom: *place

@@ -1,2 +1,2 @@
-# Finalizes the upgrade to release 0.3.0, after which it cannot be rolled back.
-cluster: {format: 5}
+# Finalizes the upgrade to release 0.4.0, after which it cannot be rolled back.
+cluster: {format: 6}

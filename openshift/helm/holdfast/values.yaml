@@ -2,7 +2,7 @@
 
 image:
   repository: ghcr.io/holdfast-s3/holdfast
-  tag: 0.3.0
+  tag: 0.4.0
   pullPolicy: IfNotPresent
 
 # Deployment mode. `servers`: each pod is both gateway and replica, so three pods are a whole cluster. `apart`: separate
@@ -60,7 +60,7 @@ cluster:
   erasureCoding: false
   # Whether `erasureCoding` applies even if the loss of one zone or machine would then destroy objects.
   allowSharedZones: false
-  # The data format to which a Job finalizes the cluster after the rollout, such as 5 for release 0.3.0. Until you set it,
+  # The data format to which a Job finalizes the cluster after the rollout, such as 6 for release 0.4.0. Until you set it,
   # `helm rollback` can return to the previous release (docs/upgrade.md). A new cluster needs no value.
   format: ""
   # How long a replica may be down before its data is rebuilt on the others, such as `2h`. "0" turns that off. Default:

@@ -20,7 +20,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: restore
-          image: ghcr.io/holdfast-s3/holdfast:0.3.0
+          image: ghcr.io/holdfast-s3/holdfast:0.4.0
           imagePullPolicy: IfNotPresent
           args: [backup, restore, $(PLACE)]
           envFrom:
