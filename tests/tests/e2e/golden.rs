@@ -2,9 +2,11 @@
 //! byte.
 //!
 //! `tests/golden/FORMAT/data.tar.gz` is the directory of a single node, `expected.json` all that its owner read from it
-//! when it was made. `make golden` writes those of the newest format, unless they exist; run it for a release.
+//! when it was made. From format 5 on, `sites` has a [pair of sites](machine). `make golden` writes those of the newest
+//! format, unless they exist; run it for a release. With `TEST_BINARY`, that program writes those of its own format.
 
 pub mod access;
+pub mod fifth;
 pub mod machine;
 mod paired;
 mod second;
@@ -18,7 +20,7 @@ use std::time::Duration;
 use holdfast_replica::node::format::NEWEST;
 use holdfast_tests::client::raw::{Call, Raw, Reply};
 use holdfast_tests::client::xml;
-use holdfast_tests::cluster::{Cluster, Options, READY_WITHIN};
+use holdfast_tests::cluster::{Cluster, Options, READY_WITHIN, binary};
 use holdfast_tests::failure::Failure;
 use holdfast_tests::wait;
 use http::{Method, StatusCode};
@@ -31,29 +33,33 @@ use crate::upgrade::has_format;
 type Test = Result<(), Failure>;
 
 /// The newest format that has been released, and so has a directory.
-const RELEASED: u32 = 4;
+const RELEASED: u32 = NEWEST - 1;
 /// The encryption keys of the directories.
-const KEYS: &str = "golden:AwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwM=";
+pub const KEYS: &str = "golden:AwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwM=";
 const BUCKETS: [&str; 3] = ["golden-plain", "golden-versions", "golden-locked"];
 /// The buckets that later formats have added.
 const LATER_BUCKETS: [&str; 5] = [second::REMOTE, second::MIGRATING, third::NOTIFYING, third::KEEPING, paired::PAIRED];
 const OPEN_UPLOAD: &str = "open/upload";
 
-fn golden() -> PathBuf {
+pub fn golden() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("golden")
+}
+
+fn options() -> Options {
+    let env = vec![("HOLDFAST_ENCRYPTION_KEYS".to_owned(), KEYS.to_owned())];
+    Options { nodes: 1, shards: 2, env, ..Options::default() }
 }
 
 /// One node, not started.
 async fn node() -> Result<Cluster, Failure> {
-    let env = vec![("HOLDFAST_ENCRYPTION_KEYS".to_owned(), KEYS.to_owned())];
-    Ok(Cluster::lay_out(Options { nodes: 1, shards: 2, env, ..Options::default() })?)
+    Ok(Cluster::lay_out(options())?)
 }
 
 fn client(cluster: &Cluster) -> Raw {
     Raw::new(&cluster.gateways()[0], cluster.keys().clone(), Duration::from_secs(30))
 }
 
-async fn start(cluster: &mut Cluster) -> Test {
+pub async fn start(cluster: &mut Cluster) -> Test {
     cluster.node(0).start()?;
     // Not `ready`: the status reports a remote that cannot be reached as a problem.
     cluster.node_ready(0).await?;
@@ -278,6 +284,26 @@ pub fn differences(expected: &Value, found: &Value) -> Vec<String> {
     differ.map(|(name, was)| format!("{name}:\n  was {was}\n  is  {}", found[name])).collect()
 }
 
+/// Lets `program` open the first released directory, and write a backup of it to `location`.
+pub async fn back_up_first(program: &Path, location: &Path) -> Test {
+    let mut cluster = Cluster::prepared(options(), program.to_owned())?;
+    unpack(&golden().join("1/data.tar.gz"), &cluster)?;
+    start(&mut cluster).await?;
+
+    let (code, output) = cluster.holdfast(0, &["backup", "create", &location.display().to_string()]).await?;
+    must(code == Some(0), output)?;
+    stop(&mut cluster).await
+}
+
+/// Checks that a cluster has the buckets and objects of the first released directory.
+pub async fn has_first_objects(cluster: &Cluster) -> Test {
+    let mut expected = expected(&golden().join("1"))?;
+    expected.as_object_mut().expect("a map").retain(|name, _| BUCKETS.iter().any(|bucket| name.starts_with(bucket)));
+
+    let changed = differences(&expected, &read_buckets(&mut client(cluster), &BUCKETS).await?);
+    must(changed.is_empty(), changed.join("\n"))
+}
+
 async fn opens(format: u32) -> Test {
     let mut cluster = node().await?;
     let dir = golden().join(format.to_string());
@@ -299,7 +325,7 @@ async fn opens(format: u32) -> Test {
     };
     let differ = differences(&expected, &read(&cluster, more_buckets).await?);
     assert!(differ.is_empty(), "format {format} is not read as it was:\n{}", differ.join("\n"));
-    has_format(&cluster, NEWEST - 1).await?;
+    has_format(&cluster, RELEASED).await?;
 
     finalize(&cluster).await?;
     let differ = differences(&expected, &read(&cluster, more_buckets).await?);
@@ -359,7 +385,7 @@ async fn the_first_released_directory_splits_and_its_backup_restores() -> Test {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_rows_of_every_released_format_restore_onto_several_nodes() -> Test {
-    for format in 1..=3 {
+    for format in 1..=RELEASED {
         let mut old = node().await?;
         unpack(&golden().join(format!("{format}/data.tar.gz")), &old)?;
         third::hold_delivery(&mut old);
@@ -368,7 +394,9 @@ async fn the_rows_of_every_released_format_restore_onto_several_nodes() -> Test 
         let (code, said) = old.holdfast(0, &["backup", "create", &place]).await?;
         assert_eq!(code, Some(0), "{said}");
         stop(&mut old).await?;
-        let env = [("ENCRYPTION_KEYS", KEYS), ("RESTORE_FROM", &place), ("RESTORE_ERASURE", "on")];
+        // Without background work, no event goes to the stored port of the webhook.
+        let env =
+            [("ENCRYPTION_KEYS", KEYS), ("RESTORE_FROM", &place), ("RESTORE_ERASURE", "on"), ("BACKGROUND", "false")];
         let env = env.map(|(name, value)| (format!("HOLDFAST_{name}"), value.to_owned())).to_vec();
         let mut new = Cluster::lay_out(Options { nodes: 4, env, ..Options::default() })?;
         (1..4).try_for_each(|at| new.node(at).start())?;
@@ -426,7 +454,16 @@ async fn write(dir: &Path) -> Test {
     std::fs::write(dir.join("expected.json"), serde_json::to_string_pretty(&expected)? + "\n")?;
     std::fs::write(dir.join(third::CURSOR), cursor)?;
     pack(&cluster, &["n1"], &dir.join("data.tar.gz"))?;
-    pack(&remote, &["n1"], &dir.join("remote.tar.gz"))
+    pack(&remote, &["n1"], &dir.join("remote.tar.gz"))?;
+
+    Box::pin(machine::write(cluster.binary(), &dir.join(machine::FOLDER))).await
+}
+
+/// The newest format of the program under test, with which its `--version` ends.
+fn newest_format() -> Result<u32, Failure> {
+    let printed = String::from_utf8(Command::new(binary::find()?).arg("--version").env_clear().output()?.stdout)?;
+    let number = printed.split_whitespace().last().and_then(|word| word.trim_end_matches(')').parse().ok());
+    number.ok_or_else(|| Failure::harness(&printed))
 }
 
 #[tokio::test]
@@ -440,6 +477,6 @@ async fn an_existing_directory_is_never_overwritten() -> Test {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "`make golden` runs it: it writes into the repository"]
-async fn make() {
-    write(&golden().join(NEWEST.to_string())).await.unwrap_or_else(|failure| panic!("{failure}"));
+async fn make() -> Test {
+    write(&golden().join(newest_format()?.to_string())).await
 }

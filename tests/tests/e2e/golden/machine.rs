@@ -1,5 +1,6 @@
-//! The directories that a released program has written for a pair of sites, in `tests/golden/VERSION`. The primary,
-//! east, is a machine with three `disks` and erasure coding. The standby, west, is a single node.
+//! The directories that a released program has written for a pair of sites, in `tests/golden/FORMAT/sites` and
+//! `tests/golden/0.2.0`. The primary, east, is a machine with three `disks` and erasure coding. The standby, west, is a
+//! single node.
 
 use std::path::Path;
 
@@ -10,22 +11,27 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::access::AccessRules;
+use super::fifth::{BucketHistory, create_tenant, has_tenant};
 use super::second::NOWHERE;
-use super::{KEYS, Test, body, differences, done, finalize, golden, pack, read_buckets, start, stop, unpack};
+use super::{KEYS, RELEASED, Test, body, differences, done, finalize, golden, pack, read_buckets, start, stop, unpack};
 use crate::remote::must;
 use crate::replication::kms::under_key;
 use crate::replication::{create_versioned, delete, equal_versions, get, put, reads};
 use crate::site::{BUCKET, SECRET_FILE, comes_to, in_sync, pair, share_secret, switch};
 
+/// The folder of the pair within that of its format.
+pub const FOLDER: &str = "sites";
 const DISKS: [&str; 3] = ["disk1", "disk2", "disk3"];
 const GUARDED: &str = "guarded";
 
 /// The content of `expected.json`.
 #[derive(Serialize, Deserialize)]
-struct Expected {
+pub struct Expected {
     /// The secret of the pair.
     secret: String,
-    access: AccessRules,
+    pub access: AccessRules,
+    /// The history at east, from format 5 on. Both sites then have a tenant too.
+    history: Option<BucketHistory>,
     east: Value,
     west: Value,
 }
@@ -90,9 +96,17 @@ pub async fn write(program: &Path, dir: &Path) -> Test {
 
     fill(&sites.east).await?;
     let access = AccessRules::create(&mut sites.east.cluster, GUARDED).await?;
+    create_tenant(&sites.east).await?;
+    let history = Some(BucketHistory::create(&sites.east).await?);
+
     pair(&sites, "").await?;
+    // Planned switches leave rows of their own.
+    switch(&sites.east, &sites.west).await?;
+    switch(&sites.west, &sites.east).await?;
+    in_sync(&sites.east).await?;
+
     let secret = std::fs::read_to_string(sites.west.cluster.dir().join(SECRET_FILE))?;
-    let expected = Expected { secret, access, east: read(&sites.east).await?, west: read(&sites.west).await? };
+    let expected = Expected { secret, access, history, east: read(&sites.east).await?, west: read(&sites.west).await? };
 
     set_endpoint(&sites.east, "primary", "west", NOWHERE).await?;
     set_endpoint(&sites.west, "standby", "east", NOWHERE).await?;
@@ -105,35 +119,53 @@ pub async fn write(program: &Path, dir: &Path) -> Test {
     pack(&sites.west.cluster, &["n1"], &dir.join("west.tar.gz"))
 }
 
-async fn check(sites: &Sites, expected: &Expected) -> Test {
+pub async fn check(sites: &Sites, expected: &Expected) -> Test {
     for (site, objects) in [(&sites.east, &expected.east), (&sites.west, &expected.west)] {
         let changed = differences(objects, &read(site).await?);
         must(changed.is_empty(), format!("{} is not read as it was:\n{}", site.name, changed.join("\n")))?;
         expected.access.check(&site.cluster, &site.cluster.gateways()[0]).await?;
     }
+
+    if let Some(history) = &expected.history {
+        history.check(&sites.east).await?;
+        has_tenant(&sites.east).await?;
+        has_tenant(&sites.west).await?;
+    }
     Ok(())
 }
 
-/// Checks that the current program reads everything in `dir`, before and after finalizing, and that the pair still
-/// replicates and fails over.
-pub async fn opens(dir: &Path) -> Test {
+/// Starts the pair in `dir` with `program`, and waits until it is in sync. Commands use the current program.
+pub async fn open(program: &Path, dir: &Path) -> Result<(Sites, Expected), Failure> {
     let expected: Expected = serde_json::from_str(&std::fs::read_to_string(dir.join("expected.json"))?)?;
     let mut sites = lay_out(&binary::find()?).await?;
     unpack(&dir.join("east.tar.gz"), &sites.east.cluster)?;
     unpack(&dir.join("west.tar.gz"), &sites.west.cluster)?;
     std::fs::write(sites.west.cluster.dir().join(SECRET_FILE), &expected.secret)?;
 
-    start(&mut sites.west.cluster).await?;
-    start(&mut sites.east.cluster).await?;
+    for site in [&mut sites.west, &mut sites.east] {
+        site.cluster.node(0).becomes(program);
+        start(&mut site.cluster).await?;
+    }
     must(sites.east.cluster.storage(0).await?.coded_bytes > 0, "east has no coded object")?;
     set_endpoint(&sites.west, "standby", "east", &sites.east.relay.endpoint()).await?;
     set_endpoint(&sites.east, "primary", "west", &sites.west.relay.endpoint()).await?;
     in_sync(&sites.east).await?;
+    Ok((sites, expected))
+}
+
+/// Checks that the current program reads everything in `dir`, before and after finalizing, and that the pair still
+/// replicates and fails over.
+pub async fn opens(dir: &Path) -> Test {
+    let (mut sites, expected) = open(&binary::find()?, dir).await?;
     check(&sites, &expected).await?;
 
     finalize(&sites.west.cluster).await?;
     finalize(&sites.east.cluster).await?;
     check(&sites, &expected).await?;
+
+    if let Some(history) = &expected.history {
+        history.rewind(&sites.east).await?;
+    }
 
     done(&mut sites.east.client(), put(BUCKET, "later", "at east")).await?;
     switch(&sites.east, &sites.west).await?;
@@ -149,4 +181,12 @@ pub async fn opens(dir: &Path) -> Test {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_disks_identities_and_site_pair_of_release_0_2_0_are_opened_whole() -> Test {
     opens(&golden().join("0.2.0")).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_tenants_history_and_site_pair_of_every_later_release_are_opened_whole() -> Test {
+    for format in 5..=RELEASED {
+        opens(&golden().join(format.to_string()).join(FOLDER)).await?;
+    }
+    Ok(())
 }

@@ -1,5 +1,5 @@
 //! Upgrades from the real previous release, which `.ci/previous-release` builds: rolling upgrades under load, rollbacks,
-//! and `holdfast cluster finalize`. `.ci/upgrade-test` runs the ignored tests.
+//! and `holdfast cluster finalize`. `make suite NAME=upgrade` runs the ignored tests.
 
 mod features;
 mod finalize;
@@ -7,22 +7,20 @@ mod load;
 mod new_cluster;
 mod rollout;
 mod sites;
+mod unfinalized;
 
-use holdfast_tests::client::raw::Call;
 use holdfast_tests::cluster::{Options, binary};
-use holdfast_tests::sites::{SETTLES_WITHIN, Sites};
-use holdfast_tests::{fault, wait};
-use http::Method;
+use holdfast_tests::fault;
+use holdfast_tests::sites::Sites;
 
 use self::features::Features;
 use self::load::Load;
 pub use self::rollout::has_format;
-use self::rollout::{NEW_FORMAT, OLD_FORMAT, Programs, replace_gateway, replace_node, replace_nodes};
+use self::rollout::{OLD_FORMAT, Programs, replace_gateway, replace_node, replace_nodes};
 use crate::golden::access::AccessRules;
+use crate::golden::fifth::{BucketHistory, create_tenant, has_tenant};
 use crate::golden::{differences, machine, read_buckets};
-use crate::identities::create_user;
-use crate::remote::{Test, done, must};
-use crate::replication::{get, put, reads};
+use crate::remote::{Test, must};
 
 /// The number under which the separate gateway takes its ports, after those of three nodes.
 const GATEWAY: usize = 3;
@@ -33,7 +31,7 @@ fn three_nodes() -> Options {
 
 /// East has three nodes and a separate gateway. West has one node, and holds the standbys of some buckets.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "`make prove` and the suite `upgrade` run it: it needs the previous release"]
+#[ignore = "`make suite NAME=upgrade` runs it: it needs the previous release"]
 async fn a_cluster_is_upgraded_rolled_back_upgraded_again_and_finalized() -> Test {
     let programs = Programs::find()?;
     let east = programs.start_previous("east", features::configure(three_nodes())).await?;
@@ -51,7 +49,8 @@ async fn whole_cycle(programs: &Programs, sites: &mut Sites) -> Test {
     replace_gateway(&mut gateway, &programs.previous).await?;
     let mut load = Load::prepare(&sites.east.cluster, Some(&gateway)).await?;
     let old_rules = AccessRules::create(&mut sites.east.cluster, "old").await?;
-    has_format(&sites.east.cluster, 2).await?;
+    let history = BucketHistory::create(&sites.east).await?;
+    has_format(&sites.east.cluster, OLD_FORMAT).await?;
 
     let upgrade = async {
         replace_nodes(&mut sites.west, &programs.current).await?;
@@ -59,12 +58,13 @@ async fn whole_cycle(programs: &Programs, sites: &mut Sites) -> Test {
         old_rules.check(&sites.east.cluster, &gateway.at(gateway.ports.s3)).await?;
         replace_gateway(&mut gateway, &programs.current).await
     };
-    load.during("upgrade from format 2", upgrade).await?;
+    load.during("upgrade the finalized cluster", upgrade).await?;
     fault::counted("mixed-versions", "mixed versions", sites.east.cluster.len() as u64, "nodes upgraded")?;
     programs.can_roll_back(&sites.east).await?;
 
     let features = load.during("use every feature of formats 2 to 4", Features::create(sites)).await?;
     let new_rules = AccessRules::create(&mut sites.east.cluster, "new").await?;
+    create_tenant(&sites.east).await?;
     programs.can_roll_back(&sites.east).await?;
     programs.can_roll_back(&sites.west).await?;
 
@@ -79,6 +79,8 @@ async fn whole_cycle(programs: &Programs, sites: &mut Sites) -> Test {
             new_rules.check(&sites.east.cluster, gateway).await?;
         }
         features.check(sites).await?;
+        has_tenant(&sites.east).await?;
+        history.check(&sites.east).await?;
         load.verify(&sites.east).await
     };
 
@@ -92,6 +94,7 @@ async fn whole_cycle(programs: &Programs, sites: &mut Sites) -> Test {
 
     let second_upgrade = async {
         replace_nodes(&mut sites.west, &programs.current).await?;
+        finalize::is_refused(&sites.east, &["the responding process", "upgrade it first"]).await?;
         replace_node(&mut sites.east, 0, &programs.current).await?;
         finalize::is_refused(&sites.east, &["node n2 runs an older", "node n3 runs an older"]).await?;
         replace_node(&mut sites.east, 1, &programs.current).await?;
@@ -108,52 +111,22 @@ async fn whole_cycle(programs: &Programs, sites: &mut Sites) -> Test {
     let under_faults = finalize::under_faults(programs, &mut sites.east);
     load.during("finalize during a split, a leader's crash and an old gateway's return", under_faults).await?;
     load.during("the previous release refuses every directory", programs.cannot_roll_back(&mut sites.east)).await?;
-    check_everything(sites, &load).await
+    check_everything(sites, &load).await?;
+    history.rewind(&sites.east).await
 }
 
-/// A cluster of the previous release that has never had a bucket. Its first one is created halfway through the upgrade.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "`make prove` and the suite `upgrade` run it: it needs the previous release"]
-async fn a_cluster_of_format_1_is_upgraded() -> Test {
-    let programs = Programs::find()?;
-    let mut site = programs.start_previous("east", three_nodes()).await?;
-    create_user(&mut site.cluster, "ann", &[]).await?;
-    has_format(&site.cluster, 1).await?;
-
-    // Only a group's leader raises its format, and the other two nodes must still follow it.
-    replace_node(&mut site, 0, &programs.current).await?;
-    for group in site.cluster.status(0).await?.groups {
-        site.cluster.transfer(group.id, "n1", 0).await?;
-    }
-    done(&mut site.client(), Call::bucket(Method::PUT, "first")).await?;
-    done(&mut site.client(), put("first", "key", "in a mixed cluster")).await?;
-    has_format(&site.cluster, OLD_FORMAT).await?;
-
-    let mut load = Load::prepare(&site.cluster, None).await?;
-    load.during("roll the first node back", replace_node(&mut site, 0, &programs.previous)).await?;
-    load.during("upgrade from format 1", replace_nodes(&mut site, &programs.current)).await?;
-    programs.can_roll_back(&site).await?;
-    load.during("finalize", finalize::succeeds(&site)).await?;
-
-    has_format(&site.cluster, NEW_FORMAT).await?;
-    must(site.run("user list").await?.contains("ann"), "the user is gone")?;
-    reads(&mut site.client(), get("first", "key"), "in a mixed cluster").await?;
-    load.verify(&site).await
-}
-
-/// `TEST_GOLDEN=tests/golden/VERSION`, as an absolute path, keeps the files.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "`make prove` and the suite `upgrade` run it: it needs the previous release"]
+#[ignore = "`make suite NAME=upgrade` runs it: it needs the previous release"]
 async fn directories_that_the_previous_release_has_just_written_are_opened_whole() -> Test {
     let scratch = tempfile::tempdir()?;
-    let dir = std::env::var_os("TEST_GOLDEN").map_or_else(|| scratch.path().join("golden"), Into::into);
+    let dir = scratch.path().join("golden");
 
     machine::write(&binary::previous()?, &dir).await?;
     machine::opens(&dir).await
 }
 
 #[tokio::test]
-#[ignore = "`make prove` and the suite `upgrade` run it: it needs the previous release"]
+#[ignore = "`make suite NAME=upgrade` runs it: it needs the previous release"]
 async fn the_walkthrough_upgrades_the_previous_release() -> Test {
     let programs = Programs::find()?;
     crate::life::walk_through(&programs.previous, Some(&programs.current)).await;
@@ -161,7 +134,7 @@ async fn the_walkthrough_upgrades_the_previous_release() -> Test {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "`make prove` and the suite `upgrade` run it: it needs the previous release"]
+#[ignore = "`make suite NAME=upgrade` runs it: it needs the previous release"]
 async fn a_key_that_the_previous_release_has_removed_is_not_provisioned_again() -> Test {
     let programs = Programs::find()?;
     let mut site = programs.start_previous("east", Options { nodes: 1, ..three_nodes() }).await?;
@@ -179,67 +152,4 @@ async fn a_key_that_the_previous_release_has_removed_is_not_provisioned_again() 
     must(output.contains("key ANN was revoked"), output)?;
     let keys = site.run("key list").await?;
     must(!keys.contains("ANN"), keys)
-}
-
-/// The previous release would store a tenant's records as policies, and has no check of the format.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "`make prove` and the suite `upgrade` run it: it needs the previous release"]
-async fn tenants_neither_stop_nor_finalize_an_upgrade() -> Test {
-    let programs = Programs::find()?;
-    let mut site = programs.start_previous("east", three_nodes()).await?;
-    let file = site.cluster.dir().join("provision.toml");
-    std::fs::write(&file, "[[users]]\nname = 'ann'\ntenant = 'shop'\n")?;
-
-    site.cluster.node(0).env.push(("HOLDFAST_PROVISION".to_owned(), file.display().to_string()));
-    replace_node(&mut site, 0, &programs.current).await?;
-
-    // The readiness probe does not wait for provisioning.
-    let has_user = async || {
-        let users = site.run("user list").await.map_err(|error| error.to_string())?;
-        if users.contains("ann") { Ok(()) } else { Err(users) }
-    };
-    wait::until("the user to be provisioned", SETTLES_WITHIN, has_user).await?;
-
-    site.cluster.transfer(0, "n2", 0).await?;
-    let (code, output) = site.attempt("tenant limit shop --requests 5").await?;
-    must(code != Some(0) && output.contains("holdfast cluster finalize"), output)?;
-
-    site.cluster.node(0).env.pop();
-    replace_node(&mut site, 0, &programs.previous).await?;
-    replace_nodes(&mut site, &programs.current).await?;
-    let output = site.run("provision provision.toml").await?;
-    must(output.contains("the tenants are not applied"), output)?;
-
-    finalize::succeeds(&site).await?;
-    let output = site.run("provision provision.toml").await?;
-    must(output.contains("tenant of ann"), output)
-}
-
-/// The previous release refuses every tag set that has this tag.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "`make prove` and the suite `upgrade` run it: it needs the previous release"]
-async fn the_renames_tag_is_refused_until_the_upgrade_is_finalized() -> Test {
-    const TAG: &str = "<Tag><Key>holdfast.renames</Key><Value>true</Value></Tag>";
-
-    let programs = Programs::find()?;
-    let mut site = programs.start_previous("east", Options { nodes: 1, ..three_nodes() }).await?;
-    replace_nodes(&mut site, &programs.current).await?;
-    done(&mut site.client(), Call::bucket(Method::PUT, "existing")).await?;
-
-    let tagging = format!("<Tagging><TagSet>{TAG}</TagSet></Tagging>");
-    let configuration = format!("<CreateBucketConfiguration><Tags>{TAG}</Tags></CreateBucketConfiguration>");
-    let calls = [
-        Call::bucket(Method::PUT, "existing").query("tagging", "").body(tagging),
-        Call::bucket(Method::PUT, "created").body(configuration),
-    ];
-    for call in calls.clone() {
-        let reply = site.client().call(call).await?;
-        must(reply.status == 400 && reply.text().contains("holdfast cluster finalize"), reply.text())?;
-    }
-
-    finalize::succeeds(&site).await?;
-    for call in calls {
-        done(&mut site.client(), call).await?;
-    }
-    Ok(())
 }

@@ -50,7 +50,7 @@ async fn a_peer_that_skips_a_release_is_refused_with_advice() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "`make prove` and the suite `upgrade` run it: it needs the previous release"]
+#[ignore = "`make suite NAME=upgrade` runs it: it needs the previous release"]
 async fn a_founder_of_the_previous_release_keeps_it_at_the_old_format() -> Test {
     let programs = Programs::find()?;
     let mut cluster = Cluster::lay_out(three_nodes())?;

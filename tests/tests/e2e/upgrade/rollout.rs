@@ -18,6 +18,8 @@ use crate::remote::{Test, must};
 /// The newest format of the previous release, which an upgraded cluster has until it is finalized.
 pub const OLD_FORMAT: u32 = NEWEST - 1;
 pub const NEW_FORMAT: u32 = NEWEST;
+/// The format of a cluster that was upgraded to the previous release and never finalized.
+pub const UNFINALIZED_FORMAT: u32 = OLD_FORMAT - 1;
 
 pub struct Programs {
     pub previous: PathBuf,
@@ -31,13 +33,7 @@ impl Programs {
 
     /// Starts a cluster of the previous release. Commands use the current program.
     pub async fn start_previous(&self, name: &'static str, options: Options) -> Result<Site, Failure> {
-        let mut cluster = Cluster::lay_out(options)?;
-        for at in 0..cluster.len() {
-            cluster.node(at).becomes(&self.previous);
-            cluster.node(at).start()?;
-        }
-        cluster.ready().await?;
-        Site::of(name, cluster).await
+        start_with(&self.previous, name, options).await
     }
 
     /// Checks that an upgraded cluster still has the previous release's format, and that its status says so.
@@ -71,6 +67,18 @@ impl Programs {
         }
         Ok(())
     }
+}
+
+/// Starts a cluster whose nodes run `program`. Commands use the current program.
+pub async fn start_with(program: &Path, name: &'static str, options: Options) -> Result<Site, Failure> {
+    let mut cluster = Cluster::lay_out(options)?;
+    for at in 0..cluster.len() {
+        cluster.node(at).becomes(program);
+        cluster.node(at).start()?;
+    }
+
+    cluster.ready().await?;
+    Site::of(name, cluster).await
 }
 
 /// The `MAJOR.MINOR.PATCH` of a program.

@@ -25,7 +25,7 @@ async fn start_previous(programs: &Programs, east: Options) -> Result<Sites, Fai
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "`make prove` and the suite `upgrade` run it: it needs the previous release"]
+#[ignore = "`make suite NAME=upgrade` runs it: it needs the previous release"]
 async fn a_pair_is_upgraded_rolled_back_upgraded_again_and_finalized() -> Test {
     let programs = Programs::find()?;
     let mut sites = start_previous(&programs, Options { shards: 1, ..three_nodes() }).await?;
@@ -68,7 +68,7 @@ async fn whole_cycle(programs: &Programs, sites: &mut Sites) -> Test {
 }
 
 /// Checks that east has not compared or copied the bucket again since its promotion. A new user makes it send its settings.
-async fn needs_no_pass(sites: &Sites, finalized: &str) -> Test {
+pub async fn needs_no_pass(sites: &Sites, finalized: &str) -> Test {
     let keys = add_user(&sites.east, &format!("after-finalizing-the-{finalized}"), &everything()).await?;
     comes_to(&mut sites.west.client_with(&keys), get(BUCKET, "missing"), 404, "").await?;
     in_sync(&sites.east).await?;
@@ -79,7 +79,7 @@ async fn needs_no_pass(sites: &Sites, finalized: &str) -> Test {
 
 /// Makes each site the primary in turn. Its new objects, users and revocations must reach the other, which takes over
 /// with all denials in force.
-async fn fails_over_and_back(sites: &Sites, rules: &AccessRules, mixture: &str) -> Test {
+pub async fn fails_over_and_back(sites: &Sites, rules: &AccessRules, mixture: &str) -> Test {
     for (primary, standby) in [(&sites.east, &sites.west), (&sites.west, &sites.east)] {
         let name = format!("{mixture}-{}", primary.name);
         let keys = add_user(primary, &name, &everything()).await?;
@@ -100,7 +100,7 @@ async fn fails_over_and_back(sites: &Sites, rules: &AccessRules, mixture: &str) 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "`make prove` and the suite `upgrade` run it: it needs the previous release"]
+#[ignore = "`make suite NAME=upgrade` runs it: it needs the previous release"]
 async fn sites_that_are_paired_after_the_upgrade_can_be_rolled_back() -> Test {
     let programs = Programs::find()?;
     let mut sites = start_previous(&programs, small()).await?;
