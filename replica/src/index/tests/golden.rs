@@ -10,7 +10,7 @@ use holdfast_wire::erasure::{ErasureSetting, ShardCoding};
 use holdfast_wire::format::{BASELINE, SITE_CHANGES_FORMAT};
 use holdfast_wire::history::HistoryState;
 use holdfast_wire::identity::Identities;
-use holdfast_wire::site::{SiteLink, SiteProgress, SiteTerm};
+use holdfast_wire::site::{SiteLink, SiteProgress};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -20,6 +20,7 @@ use crate::index::engine::{Lsm, LsmOptions, behind};
 use crate::index::identities::IdentityRow;
 use crate::index::key::PREFIX;
 use crate::index::record::*;
+use crate::index::site::TermRecord;
 use crate::log::{Log, LogOptions};
 
 fn again<T: DeserializeOwned + Serialize>(value: &Bytes) -> Option<Bytes> {
@@ -70,7 +71,7 @@ fn rewritten(table: u8, value: &Bytes) -> Option<Bytes> {
     } else if is(Table::SiteProgress) {
         again::<SiteProgress>(value)
     } else if is(Table::SiteTerm) {
-        again::<SiteTerm>(value)
+        again::<TermRecord>(value)
     } else if is(Table::Histories) {
         again::<HistoryState>(value)
     } else if is(Table::LastChanges) {
