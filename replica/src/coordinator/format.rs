@@ -30,7 +30,7 @@ pub async fn finalize(
     }
 
     root.raise_format(format.max(BASELINE), deadline).await?;
-    tracing::info!(format, "finalized the upgrade; a rollback is no longer possible");
+    tracing::info!(format, "finalized the upgrade; a rollback to an older format is no longer possible");
     Ok(Response::Done)
 }
 

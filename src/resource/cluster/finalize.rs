@@ -169,17 +169,19 @@ pub struct FinalizeArgs {
 impl FinalizeArgs {
     pub async fn run(self, api: &ApiConnection) -> CommandResult {
         let deadline = Instant::now() + Duration::from_secs(self.wait.into());
-        let mut request = FinalizeRequest { format: self.data_format, dry_run: self.dry_run };
+        // Without a number, a process of the previous release would report success for its own newest format.
+        let format = self.data_format.unwrap_or(NEWEST);
+        let request = FinalizeRequest { format: Some(format), dry_run: self.dry_run };
 
         if !self.yes && !self.dry_run {
             let planned = send(&api.client, FinalizeRequest { dry_run: true, ..request }, deadline).await?;
             let Finalized { previous, format, .. } = planned;
-            let effect = "You cannot roll back to the previous release afterwards";
+            let release = if format < NEWEST { "a release with an older format" } else { "the previous release" };
+            let effect = format!("You cannot roll back to {release} afterwards");
             if format > previous && !confirm(&format!("{effect}.\nRaise the data format from {previous} to {format}?"))
             {
                 return Err(failed(format!("nothing was changed. {effect}; confirm it with --yes")));
             }
-            request.format = Some(format);
         }
 
         api.output.print(&send(&api.client, request, deadline).await?, text)
@@ -223,6 +225,8 @@ fn text(&Finalized { previous, format, dry_run }: &Finalized) -> String {
         format!("the cluster already has format {format}\n")
     } else if dry_run {
         format!("every node and gateway is upgraded; finalizing would raise the format from {previous} to {format}\n")
+    } else if format < NEWEST {
+        format!("the cluster has format {format}; a rollback to a release with an older format is no longer possible\n")
     } else {
         format!("the cluster has format {format}; a rollback is no longer possible\n")
     }

@@ -11,6 +11,9 @@ use crate::skips::{root, sources};
 const RELEASE_NAMES: [&str; 6] =
     ["VERSION", "NEWEST", "BASELINE", "PREVIOUS_BASELINE", "PREVIOUS_RELEASE", "CARGO_PKG_VERSION"];
 
+/// The methods of a data directory's `Format` that return such a value.
+const RELEASE_CALLS: [&str; 2] = ["format.newest()", "format.founding()"];
+
 /// The only lines that may have such a name, by their file and their beginning.
 const ALLOWED: [(&str, &str); 8] = [
     ("wire/src/handshake.rs", "pub const VERSION:"),
@@ -70,7 +73,8 @@ fn release_lines(text: &str) -> impl Iterator<Item = &str> {
     let has_own_version = code(text).any(|line| line.starts_with("const VERSION:"));
     code(text).filter(move |line| {
         let means_own_version = has_own_version && !line.contains("handshake::");
-        words(line).any(|word| RELEASE_NAMES.contains(&word) && !(word == "VERSION" && means_own_version))
+        let is_release_name = |word| RELEASE_NAMES.contains(&word) && !(word == "VERSION" && means_own_version);
+        words(line).any(is_release_name) || RELEASE_CALLS.iter().any(|call| line.contains(call))
     })
 }
 
@@ -106,6 +110,7 @@ fn direct_and_indirect_dependencies_on_the_release_are_found() {
         ("replica/src/index/apply/mod.rs", "use crate::format::Format;"),
         ("replica/src/index/record.rs", "const MARK: u8 = holdfast_wire::handshake::VERSION;"),
         ("replica/src/raft/machine.rs", "use holdfast_wire::format::BASELINE;"),
+        ("replica/src/raft/machine.rs", "let limit = self.format.newest();"),
         ("wire/src/site/formats.rs", "fn is_withheld(format: u8) -> bool { format > BASELINE }"),
         ("wire/src/format.rs", "pub const FEATURE_FORMAT: u8 = VERSION;"),
     ] {
