@@ -9,7 +9,7 @@ from harness.processes import NO_RETRIES, Command, environment, run
 from page import snippet
 from store import ROOT_KEY, Cluster
 
-# `.ci/applications-tools` installs the programs here.
+# `.ci/tools applications` installs the programs here.
 PROGRAMS = Path(os.environ["TOOLS"]) / "applications"
 DEBIAN = PROGRAMS / "debian/usr"
 JOBS = Path(__file__).parent / "jobs"
