@@ -4,11 +4,14 @@
 ##   make verify            check formatting, lints, licences and sources, and run the quick tests; changes no files
 ##
 ## Test
-##   make test              install the test tools; check formatting, types and manifests; run the quick tests
-##   make test-slow         run clippy and all other tests: real faults, the browser, the walkthrough, simulations
+##   make test              kill a leader under the AWS CLI; check formatting, types and manifests; run the quick tests
+##   make unit              run one crate's unit tests: CRATE=FOLDER, and ARGS as a filter
+##   make e2e               run the end-to-end tests that ARGS selects; `make rules` and `make sim` work likewise
+##   make test-slow         run clippy and the slow tests: real faults, the browser, the walkthrough, simulations
+##   make turn              run the next slice of CI's rotation, and raise .ci/turn if it passes
 ##   make suite             list all suites: other S3 stores and clients, Compose, Kubernetes, upgrades, real faults
 ##                          NAME=SUITE runs one, with ARGS; NAME=ci runs those of CI; NAME=all runs them all
-##   make test-times        list the slowest tests (requires cargo-nextest); ARGS is a filter
+##   make test-times        list the slowest tests; ARGS is a filter
 ##
 ## Search for bugs
 ##   make prove             run 3,000 simulated clusters, planted bugs, real faults and a soak test; writes docs/results/reliability.md
@@ -60,59 +63,75 @@ export BUILD_COMMIT ?= $(shell [ -e .git ] && git rev-parse HEAD)
 # The turn selects the seeds and the rotating suites, so the same tree runs the same tests.
 export SIM_TURN ?= $(shell cat .ci/turn)
 export PROPTEST_RNG_SEED ?= $(SIM_TURN)
-TOOLCHAIN := $(shell sed -n 's/^channel = "\(.*\)"/\1/p' rust-toolchain.toml)
-AWSCLI := 1.45.11
-BOTO3 := 1.44.8
-S3CMD := 2.4.0
-PLAYWRIGHT := 1.66.1
-AXE := 0.1.8
-MOTO := 5.2.7
-STANDARDWEBHOOKS := 1.4.2
-MINIO_PY := 7.2.20
-CONFLUENT_KAFKA := 2.16.2
-POWERTOOLS := 3.42.2
-PYDANTIC := 2.14.4
-RUFF := 0.17.8
-# Tests use the same allocator as packages and images, with flags that compile it in a third of the time.
-export AS_PACKAGED := --features holdfast/jemalloc,holdfast-tests/jemalloc
-build-tests build-slow-tests clippy check-tests test-slow test-times: export EXTRA_CFLAGS := -O1 -g0
+# These goals accept another compiler if the pinned one is unavailable. Those that depend on `toolchain` do not.
+ifneq ($(filter dev test unit e2e rules sim,$(MAKECMDGOALS)),)
+export RUSTUP_TOOLCHAIN := $(or $(shell RUSTUP_TOOLCHAIN='$(RUSTUP_TOOLCHAIN)' .ci/toolchain),$(error No sufficient Rust compiler is installed))
+endif
 CARGO_DENY := 0.20.2
 CARGO_CYCLONEDX := 0.5.9
 CARGO_MUTANTS := 27.1.0
 MDBOOK := 0.5.2
-KUBERNETES_VALIDATE := 1.37.0
-HELM := 3.17.3.post1
 
-.PHONY: help dev fix verify test test-slow suite test-times prove fuzz mutants bench manifests manifests-check golden fuzz-corpus
-.PHONY: toolchain tools manifests-tools fmt types ruff ruff-tool clippy deny build-tests build-slow-tests check-tests sbom
+.PHONY: help dev fix verify test unit e2e rules sim test-slow suite turn test-times prove fuzz mutants bench manifests manifests-check golden fuzz-corpus
+.PHONY: toolchain program tools manifests-tools fmt types ruff ruff-tool clippy deny build-tests build-slow-tests check-tests sbom
 
 help:
 	@sed -n 's/^## \{0,1\}//p' Makefile
 
 # Unoptimized: it builds in half the time and is fast enough to try everything.
-dev: toolchain
-	@[ -x "$$CARGO_TARGET_DIR/debug/holdfast" ] || echo 'Building Holdfast for the first time: about six minutes on two cores. The next build takes seconds.'
-	cargo build --locked -p holdfast
+program:
+	@[ -x "$$CARGO_TARGET_DIR/debug/holdfast" ] || echo 'Building Holdfast for the first time: seven to ten minutes on two cores. The next build takes seconds.'
+	.ci/cargo build --package holdfast --bin holdfast
+
+dev: program
 	@echo 'This is an unoptimized development build. For an optimized one, which takes much longer to build, run: cargo install --locked --path . && holdfast dev'
 	exec "$$CARGO_TARGET_DIR/debug/holdfast" dev $(ARGS)
 
-# Download the tools while the compiler runs.
-test: toolchain fmt
-	$(MAKE) --no-print-directory tools types ruff manifests-check & $(MAKE) --no-print-directory build-tests || failed=1; wait $$! && [ -z "$${failed:-}" ]
-	$(MAKE) --no-print-directory check-tests
+STARTED := $(shell date +%s)
+step = @echo "=== Step $(1) of 4, after $$(($$(date +%s) - $(STARTED))) s: $(2)"
+# Runs two commands at the same time, and fails if either does.
+both = $(1) & $(2) || failed=1; wait $$! && [ -z "$${failed:-}" ]
 
-# The second build replaces the programs of the first in the target directory, so their order matters.
-test-slow: toolchain tools
-	$(MAKE) --no-print-directory clippy build-tests
-	$(MAKE) --no-print-directory build-slow-tests
-	.ci/count .ci/tests slow $(AS_PACKAGED)
+test:
+	$(call step,1,building the program and installing the AWS CLI)
+	+@$(call both,.ci/tools aws,$(MAKE) --no-print-directory program)
+	$(call step,2,the AWS CLI on three nodes whose leader is killed)
+	python3 -B tests/smoke/test.py "$$CARGO_TARGET_DIR/debug/holdfast"
+	$(call step,3,building the tests and checking formatting and manifests (at first about 8 minutes on two cores))
+	+@$(call both,.ci/tools quick && $(MAKE) --no-print-directory fmt types ruff manifests-check,.ci/tests build)
+	$(call step,4,the quick tests (about 5 minutes))
+	.ci/count .ci/tests quick
 
+unit:
+	.ci/tests some '$(CRATE)' $(ARGS)
+
+e2e: tools program
+	.ci/tests some e2e $(ARGS)
+
+rules:
+	.ci/cargo build --workspace --bin holdfast --example sim --test rules
+	.ci/tests some rules $(ARGS)
+
+sim:
+	.ci/cargo build --workspace --example sim
+	"$$CARGO_TARGET_DIR/debug/examples/sim" $(ARGS)
+
+test-slow: toolchain tools clippy
+	.ci/count .ci/tests slow
+
+# The test runner reports times only with its unstable options, which RUSTC_BOOTSTRAP enables.
 test-times: toolchain tools build-tests
-	cargo nextest run --workspace --locked --cargo-profile dev $(AS_PACKAGED) --no-fail-fast --status-level pass $(ARGS) 2>&1 \
-	  | awk -F '[][]' '/^ +(PASS|FAIL)/ { print $$2, $$3 }' | sort -rn | awk 'NR <= 50'
+	CARGO_TARGET_$(shell rustc --print host-tuple | tr a-z- A-Z_)_RUNNER='env RUSTC_BOOTSTRAP=1' .ci/tests all -Zunstable-options --report-time $(ARGS) 2>&1 \
+	  | awk -F '[ <>]+' '/^test .*s>$$/ { print $$(NF - 1), $$2 }' | sort -rn | awk 'NR <= 50'
 
 suite:
 	@.ci/suite $(foreach name,$(NAME),'$(name)') -- $(ARGS)
+
+# In CI's mirror, so that `.ci/run` reuses the build. It is as strict as CI, and no variable of this command selects tests.
+turn: NEXT = $(shell echo $$(($$(cat .ci/turn) + 1)))
+turn:
+	env -u MAKEFLAGS -u ARGS CI=true .ci/mirror.py make --no-print-directory suite NAME=turn SIM_TURN=$(NEXT) PROPTEST_RNG_SEED=$(NEXT)
+	echo $(NEXT) >.ci/turn
 
 verify: toolchain fmt types ruff clippy deny check-tests
 
@@ -120,14 +139,14 @@ fix: toolchain ruff-tool
 	cargo fmt --all
 	"$(TOOLS)/ruff/bin/ruff" check --no-cache --fix-only
 	"$(TOOLS)/ruff/bin/ruff" format --no-cache
-	cargo clippy --workspace --all-targets --locked --fix --allow-dirty --allow-staged
+	TEST_PROFILE=test .ci/cargo clippy --workspace --all-targets --fix --allow-dirty --allow-staged
 
 prove: toolchain tools
 	cargo build --profile prove --workspace --locked --features holdfast-tests/planted-faults --bins --example prove --example sim
 	cargo build --profile test --workspace --locked --features holdfast-tests/planted-faults --all-targets
 	program=$$(.ci/fuzz build) && FUZZ_PROGRAM="$$program" .ci/prove $(ARGS)
 
-# Runs two targets at a time. Requires the tools that `make tools` installs. `prove` does not start without the simulator.
+# Runs two targets at a time. Requires a C++ compiler, which it installs if it runs as root.
 SECONDS ?= 20
 fuzz: toolchain
 	FUZZ_SECONDS=$(SECONDS) .ci/fuzz run $(ARGS)
@@ -159,7 +178,7 @@ measure: toolchain
 	  blob::measure::the_cost_of_parity http::tests::cost::cost_of_the_outer_layer
 
 parsers: toolchain
-	cargo test --profile dev --workspace --locked --lib -- --exact --nocapture costs::time_and_memory_are_linear
+	.ci/cargo test --workspace --lib -- --exact --nocapture costs::time_and_memory_are_linear
 
 flood: toolchain build-slow-tests
 	python3 -B tests/front/flood.py "$$CARGO_TARGET_DIR/debug/holdfast" $(ARGS)
@@ -169,7 +188,7 @@ tenants: toolchain
 	python3 -B tests/front/neighbors.py "$$CARGO_TARGET_DIR/$(BENCH_PROFILE)/holdfast" $(addprefix --minio ,$(wildcard $(TOOLS)/interop/bin/minio)) $(ARGS)
 
 growth: toolchain tools build-slow-tests
-	PLOT="$(CURDIR)/docs/results/growth.svg" cargo test --workspace --locked $(AS_PACKAGED) --test e2e -- balance::three --nocapture
+	PLOT="$(CURDIR)/docs/results/growth.svg" TEST_PROFILE=test .ci/tests some e2e balance::three --nocapture
 
 disk-swap: toolchain tools build-slow-tests
 	"$(TOOLS)/clients/bin/python" -B tests/machines/swap.py "$$CARGO_TARGET_DIR/debug/holdfast" "$(TOOLS)/interop/bin/minio" $(ARGS)
@@ -189,15 +208,12 @@ manifests: manifests-tools
 manifests-check: manifests-tools
 	PATH="$(TOOLS)/manifests/bin:$$PATH" python3 openshift/check/check.py
 
-# Installed in a separate venv to avoid version conflicts.
 manifests-tools:
-	@KUBERNETES_VALIDATE="$(KUBERNETES_VALIDATE)" HELM="$(HELM)" .ci/manifests-tools
+	@.ci/tools manifests
 
-# A released directory never changes, so this fails if the directory exists. For a change that an older binary could not
-# read, raise NEWEST in replica/src/format.rs first.
-golden: toolchain
-	cargo build --profile test --locked --workspace --bins --examples --test e2e
-	cargo test --locked --workspace --test e2e -- --ignored --exact golden::make --nocapture
+# A released directory never changes, so this fails if the directory exists. TEST_BINARY names the released program.
+golden: toolchain program
+	.ci/tests some e2e --ignored --exact golden::make --nocapture
 
 .PHONY: package image
 package: toolchain
@@ -212,18 +228,14 @@ sbom: toolchain
 	cargo cyclonedx --format json --manifest-path Cargo.toml --override-filename holdfast.cdx
 	@ls -l holdfast.cdx.json
 
-# `rustup toolchain install` uses the network even when everything is installed.
 toolchain:
-	@rustup run $(TOOLCHAIN) cargo fmt --version >/dev/null 2>&1 \
-	  && rustup run $(TOOLCHAIN) cargo clippy --version >/dev/null 2>&1 \
-	  || rustup toolchain install $(TOOLCHAIN) --profile minimal --component clippy --component rustfmt
+	@.ci/toolchain pinned >/dev/null
 
 tools:
-	@AWSCLI="$(AWSCLI)" BOTO3="$(BOTO3)" S3CMD="$(S3CMD)" PLAYWRIGHT="$(PLAYWRIGHT)" AXE="$(AXE)" MOTO="$(MOTO)" \
-	  STANDARDWEBHOOKS="$(STANDARDWEBHOOKS)" CONFLUENT_KAFKA="$(CONFLUENT_KAFKA)" POWERTOOLS="$(POWERTOOLS)" PYDANTIC="$(PYDANTIC)" MINIO_PY="$(MINIO_PY)" .ci/tools
+	@.ci/tools
 
 fmt:
-	cargo fmt --all --check
+	@if cargo fmt --version >/dev/null 2>&1; then cargo fmt --all --check; else echo 'This toolchain lacks rustfmt; skipping the check of formatting'; [ "$${CI:-}" != true ]; fi
 
 # Type-checks the console against its JSDoc comments.
 types:
@@ -235,11 +247,11 @@ ruff: ruff-tool
 	"$(TOOLS)/ruff/bin/ruff" format --no-cache --diff
 
 ruff-tool:
-	@[ "$$("$(TOOLS)/ruff/bin/ruff" --version 2>/dev/null)" = "ruff $(RUFF)" ] || \
-	  python3 -m pip install --quiet --disable-pip-version-check --upgrade --target "$(TOOLS)/ruff" "ruff==$(RUFF)"
+	@.ci/tools ruff
 
-clippy:
-	cargo clippy --workspace --all-targets --locked $(AS_PACKAGED) -- -D warnings
+# With the features of CI, which include jemalloc.
+clippy: toolchain
+	TEST_PROFILE=test .ci/cargo clippy --workspace --all-targets -- -D warnings
 
 # The advisory database needs the network; the other checks run without it.
 deny:
@@ -247,17 +259,16 @@ deny:
 	cargo deny --locked check licenses bans sources
 	cargo deny --locked check advisories || { cargo deny fetch db >/dev/null 2>&1 && exit 1; echo 'the advisory database is unavailable; skipping advisories'; }
 
-# Builds the tests and the binaries they run in one invocation, so features are unified and nothing is built twice.
 build-tests:
-	cargo build --workspace --all-targets --locked $(AS_PACKAGED)
+	.ci/tests build
 
-# The profile `test` optimizes the replica. Its unit tests would take seven CPU minutes to compile that way.
 build-slow-tests:
-	cargo build --profile test --workspace --bins --examples --test e2e --test rules --locked $(AS_PACKAGED)
+	TEST_PROFILE=test .ci/cargo build --workspace --bins --examples --test e2e --test rules
 
 # Ends with a summary of skipped tests and the number passed and failed.
 check-tests: build-tests
-	.ci/count .ci/tests quick $(AS_PACKAGED)
+	@.ci/tools quick
+	.ci/count .ci/tests quick
 
 # Earlier names of `make suite NAME=…`.
 .PHONY: compat interop machines test-long terraform-test compose-test dockerfile-test kube-test search

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 /// There is no binary to test.
 #[derive(Debug, thiserror::Error)]
-#[error("no holdfast binary at {0}: run `cargo build -p holdfast` first, or set TEST_BINARY")]
+#[error("no holdfast binary at {0}: run the test through `make e2e`, or set TEST_BINARY")]
 pub struct NoBinary(PathBuf);
 
 /// `TEST_BINARY`, or the binary of the profile that the running test was built with.

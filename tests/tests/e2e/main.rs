@@ -1,4 +1,4 @@
-//! Real processes, real clients, real faults: a module for each subject. `cargo test --test e2e -- faults::` runs one.
+//! Real processes, real clients, real faults: a module for each subject. `make e2e ARGS=faults::` runs one.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "it tests real processes")]
 
 mod access;

@@ -5,11 +5,13 @@
     reason = "it uses real sockets, and reads the source tree"
 )]
 
+mod builds;
 mod checkers;
 mod condition_keys;
 mod docs;
 mod document_limits;
 mod fixed_seeds;
+mod formats;
 mod layers;
 mod page_cache;
 mod policy_differential;
@@ -18,3 +20,4 @@ mod s3_rules;
 mod sim;
 mod skips;
 mod suites;
+mod toolchain;
