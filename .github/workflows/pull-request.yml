@@ -18,8 +18,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with: {fetch-depth: 0, persist-credentials: false}
-      - run: make test
-      - run: make test-slow
+      - run: make suite NAME='test test-slow places'
 
   deny:
     runs-on: ubuntu-24.04

@@ -8,7 +8,7 @@ use clap::{Parser, ValueEnum};
 use holdfast_fuzz::{TARGETS, search};
 use holdfast_tests::prove::ledger::Ledger;
 use holdfast_tests::prove::seeds::SeedPlan;
-use holdfast_tests::prove::{HarnessError, page, planted_bugs, real, seeds, soak};
+use holdfast_tests::prove::{HarnessError, fault_log, page, planted_bugs, real, seeds, soak};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Part {
@@ -42,6 +42,12 @@ struct Arguments {
     /// Run only these suites of real fault tests
     #[arg(long)]
     suites: Vec<String>,
+    /// Run nothing, but check that the ordinary tests have reported all required faults in this `TEST_FAULT_LOG`
+    #[arg(long, conflicts_with = "parts")]
+    fault_log: Option<PathBuf>,
+    /// Check the log for the faults of this suite's long tests instead
+    #[arg(long, requires = "fault_log", value_parser = real::SUITES.map(|suite| suite.module))]
+    long: Option<String>,
     /// The fuzz binary that `.ci/fuzz build` builds
     #[arg(long)]
     fuzz_program: Option<PathBuf>,
@@ -63,7 +69,13 @@ struct Arguments {
 }
 
 fn main() -> ExitCode {
-    match prove(&Arguments::parse()) {
+    let arguments = Arguments::parse();
+    let verdict = match &arguments.fault_log {
+        Some(path) => fault_log::check(path, arguments.long.as_deref()),
+        None => prove(&arguments),
+    };
+
+    match verdict {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(error) => {

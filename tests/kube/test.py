@@ -39,25 +39,22 @@ PARTS = {
     "sites": [sites.site_pair],
     **{f"overlay-{name}": [overlays.step(name)] for name in overlays.names()},
 }
-# The parts that take turns in CI. The other overlays need APIs that its cluster lacks.
-ROTATION = [part for part in PARTS if part != "install" and not overlays.extensions(part.removeprefix("overlay-"))]
+# The parts that need a place in .ci/suites. The other overlays need APIs that its cluster lacks.
+ROTATION = [part for part in PARTS if not overlays.extensions(part.removeprefix("overlay-"))]
 
 
 def arguments():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("parts", nargs="*", metavar="PART", help=f"default: all of {', '.join(PARTS)}")
-    parser.add_argument("--turn", type=int, metavar="N", help="run `install` and the Nth of the other parts, as CI does")
-    parser.add_argument("--restarts", type=int, metavar="N", help="number of rolling restarts (default: 10, or 2 with --turn)")
+    parser.add_argument("--restarts", type=int, default=10, metavar="N", help="number of rolling restarts (default: 10)")
     parser.add_argument("--old-image", metavar="REPOSITORY", help="image for the old chart in `upgrade` (default: the image under test)")
     parser.add_argument("--machines", metavar="PROGRAM", help="script that created the cluster and may kill its nodes")
     parser.add_argument("--list", action="store_true", help="print the selected parts and exit")
+    parser.add_argument("--list-for-ci", action="store_true", help="print the parts that the default cluster can run and exit")
     options = parser.parse_args()
     if unknown := [part for part in options.parts if part not in PARTS]:
         parser.error(f"unknown part {', '.join(unknown)}; choose from {', '.join(PARTS)}")
-    if options.turn is not None:
-        options.parts += ["install", ROTATION[options.turn % len(ROTATION)]]
     options.parts = options.parts or list(PARTS)
-    options.restarts = options.restarts or (10 if options.turn is None else 2)
     return options
 
 
@@ -104,6 +101,9 @@ def run_steps(steps, options, table):
 
 def main():
     options = arguments()
+    if options.list_for_ci:
+        print(*ROTATION)
+        return
     if options.list:
         print(f"Kubernetes test: {', '.join(options.parts)}")
         return

@@ -7,6 +7,7 @@
 use std::fmt;
 use std::process::{Command, Output};
 
+pub mod fault_log;
 pub mod ledger;
 pub mod page;
 pub mod planted_bugs;

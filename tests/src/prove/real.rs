@@ -16,8 +16,10 @@ pub struct Suite {
     pub what: &'static str,
     /// Its module in `tests/tests/e2e`.
     pub module: &'static str,
-    /// The kinds of fault that the suite must install.
+    /// The kinds of fault that the suite's ordinary tests must install.
     pub kinds: &'static [&'static str],
+    /// The further kinds that its long tests, which have the attribute `ignore`, must install.
+    pub long_kinds: &'static [&'static str],
     /// The suite's rounds per requested round.
     pub scale: f64,
     /// Whether the suite runs each test once, so that more rounds only increase its size.
@@ -27,7 +29,7 @@ pub struct Suite {
 }
 
 const fn suite(what: &'static str, module: &'static str, kinds: &'static [&'static str]) -> Suite {
-    Suite { what, module, kinds, scale: 1.0, once: false, optimized: false }
+    Suite { what, module, kinds, long_kinds: &[], scale: 1.0, once: false, optimized: false }
 }
 
 const fn once(what: &'static str, module: &'static str, kinds: &'static [&'static str]) -> Suite {
@@ -51,31 +53,44 @@ pub const SUITES: [Suite; 20] = [
     ),
     suite("power cuts on real file systems", "power", &["power-cut", "cluster-power-cut"]),
     Suite { optimized: true, ..suite("crash images at any flush", "images", &["crash-image"]) },
-    Suite { scale: 0.5, ..suite("full disks and bit rot", "disk", &["disk-full", "blob-rot", "log-rot", "index-rot"]) },
+    Suite {
+        scale: 0.5,
+        long_kinds: &["index-rot"],
+        ..suite("full disks and bit rot", "disk", &["disk-full", "blob-rot", "log-rot"])
+    },
     suite(
         "failing and slow system calls",
         "syscalls",
         &["mid-write-kill", "sync-error", "read-error", "slow-disk", "hostile-key"],
     ),
     suite("clock jumps and low memory", "hosts", &["clock-jump", "clock-offset", "low-resources"]),
-    suite("failing and slow clients or gateways", "clients", &["gateway-kill", "client-disconnect", "slow-client"]),
+    Suite {
+        long_kinds: &["client-disconnect", "slow-client"],
+        ..suite("failing and slow clients or gateways", "clients", &["gateway-kill"])
+    },
     once("membership changes", "members", &["disk-loss", "membership"]),
     Suite { scale: 0.5, ..suite("drains, removals and splits", "decommission", &["membership", "split"]) },
     Suite {
         scale: 0.5,
-        ..suite("erasure coding", "erasure", &["power-cut", "cluster-power-cut", "disk-loss", "blob-rot", "membership"])
+        long_kinds: &["power-cut", "cluster-power-cut"],
+        ..suite("erasure coding", "erasure", &["disk-loss", "blob-rot", "membership"])
     },
-    Suite { scale: 0.5, ..suite("machines with several disks", "machines", &["disk-loss", "power-cut"]) },
     Suite {
         scale: 0.5,
-        ..suite("replication to a second site", "replication", &["leader-kill", "cluster-kill", "partition"])
+        long_kinds: &["disk-loss", "power-cut"],
+        ..suite("machines with several disks", "machines", &[])
+    },
+    Suite {
+        scale: 0.5,
+        long_kinds: &["leader-kill", "cluster-kill", "partition"],
+        ..suite("replication to a second site", "replication", &[])
     },
     once("scrub and repair", "scrub", &["blob-rot"]),
     once("fault injection API", "fault_api", &["slow-disk", "partition"]),
-    once("thousands of connections", "crowd", &["low-resources", "slow-client"]),
+    Suite { long_kinds: &["low-resources", "slow-client"], ..once("thousands of connections", "crowd", &[]) },
     once("Redis data loss", "redis", &["redis"]),
     once("bucket notifications", "events", &["leader-kill", "gateway-kill", "split"]),
-    once("mixed versions", "upgrade", &["mixed-versions"]),
+    Suite { long_kinds: &["mixed-versions"], ..once("mixed versions", "upgrade", &[]) },
 ];
 
 /// Whether the tests of a suite passed.
@@ -147,7 +162,8 @@ impl Outcome {
 
     /// The required kinds of fault that no test reported as installed.
     pub fn absent(&self) -> Vec<&'static str> {
-        self.suite.kinds.iter().copied().filter(|kind| !self.kinds.contains(*kind)).collect()
+        let required = self.suite.kinds.iter().chain(self.suite.long_kinds);
+        required.copied().filter(|kind| !self.kinds.contains(*kind)).collect()
     }
 }
 
@@ -173,9 +189,6 @@ fn one(suite: Suite, rounds: u64) -> Result<Outcome, HarnessError> {
     // Use this program's build profile, so that nothing is built twice.
     if cfg!(feature = "planted-faults") {
         command.args(["--features", "holdfast-tests/planted-faults"]);
-    }
-    if cfg!(feature = "jemalloc") {
-        command.args(["--features", "holdfast/jemalloc,holdfast-tests/jemalloc"]);
     }
     let tests = format!("{}::", suite.module);
     command.args(["--test", "e2e", "--", &tests, "--include-ignored", "--nocapture", "--test-threads", "1"]);
@@ -274,9 +287,10 @@ mod tests {
                     kinds.iter().map(|kind| format!("FAULT {kind}, other | x | installed: 1 time\n")).collect();
                 read(suite, 1, true, &(faults + "test result: ok"))
             };
-            assert!(outcome(suite.kinds).proven(), "{}", suite.module);
-            assert_eq!(outcome(&[]).absent(), suite.kinds, "{}", suite.module);
-            assert!(!outcome(&[]).proven() && !outcome(&suite.kinds[1..]).proven(), "{}", suite.module);
+            let required = [suite.kinds, suite.long_kinds].concat();
+            assert!(outcome(&required).proven(), "{}", suite.module);
+            assert_eq!(outcome(&[]).absent(), required, "{}", suite.module);
+            assert!(!outcome(&[]).proven() && !outcome(&required[1..]).proven(), "{}", suite.module);
         }
     }
 

@@ -50,15 +50,19 @@ fn commands(makefile: &str, target: &str) -> String {
 /// Whether the target that `attribute` names runs the test `name` in the file `path`.
 fn is_run(makefile: &str, attribute: &str, path: &Path, name: &str) -> bool {
     let Some(target) = attribute.split("`make ").nth(1).and_then(|rest| rest.split('`').next()) else { return false };
+    let module = path.strip_prefix(root().join("tests/tests/e2e")).ok().and_then(|path| path.iter().next());
+    let module = module.and_then(|module| Path::new(module).file_stem()?.to_str());
     if target == "prove" {
-        let module = path.strip_prefix(root().join("tests/tests/e2e")).ok().and_then(|path| path.iter().next());
-        return SUITES
-            .iter()
-            .any(|suite| module.and_then(|module| Path::new(module).file_stem()) == Some(suite.module.as_ref()));
+        return SUITES.iter().any(|suite| module == Some(suite.module));
     }
+
     let commands = commands(makefile, target);
-    let words: Vec<_> = commands.split_whitespace().collect();
-    words.contains(&"--ignored") && words.iter().any(|word| word.ends_with(&format!("::{name}")))
+    if let Some(suite) = commands.strip_prefix(".ci/tests faults ") {
+        return module == Some(suite);
+    }
+
+    let runs_ignored = commands.contains("--ignored") || commands.starts_with(".ci/tests long ");
+    runs_ignored && commands.split_whitespace().any(|word| word.ends_with(&format!("::{name}")))
 }
 
 /// `make prove` would stop at a test that has been moved or renamed.
@@ -79,38 +83,6 @@ fn the_tests_that_find_planted_bugs_exist() {
         let exists = sources.iter().any(|(path, text)| is_module(path) && text.contains(&format!("fn {name}(")));
         assert!(exists, "there is no test {test}");
     }
-}
-
-/// `.ci/tests` names the test programs, so it would overlook a new one.
-#[test]
-fn every_test_program_is_run() {
-    let script = fs::read_to_string(root().join(".ci/tests")).unwrap();
-    let manifest = root().join("Cargo.toml");
-    let arguments = ["metadata", "--no-deps", "--format-version=1", "--offline", "--manifest-path"];
-    let metadata = Command::new(env!("CARGO")).args(arguments).arg(manifest).output().unwrap();
-    let metadata: serde_json::Value = serde_json::from_slice(&metadata.stdout).unwrap();
-    let targets = metadata["packages"].as_array().unwrap().iter().flat_map(|it| it["targets"].as_array().unwrap());
-    let programs: Vec<_> =
-        targets.filter(|it| it["kind"][0] == "test").map(|it| it["name"].as_str().unwrap()).collect();
-    assert!(programs.contains(&"rules"), "{programs:?}");
-    for program in programs {
-        assert!(script.contains(&format!("--test {program} ")), ".ci/tests does not run {program}");
-    }
-}
-
-#[test]
-fn every_suite_of_real_faults_is_in_the_table_of_suites() {
-    let suites = suites();
-    for suite in SUITES {
-        // The upgrade tests have a script of their own, which prints every step.
-        let is_upgrade = suite.module == "upgrade";
-        let expected =
-            if is_upgrade { ".ci/upgrade-test".to_owned() } else { format!("$real_faults {}", suite.module) };
-        assert!(suites.iter().any(|(_, command)| *command == expected), ".ci/suites lacks {expected}");
-    }
-    // `prove` would run nothing for a module that it does not know, and succeed.
-    let rows = suites.iter().filter(|(_, command)| command.starts_with("$real_faults "));
-    assert_eq!(rows.count(), SUITES.len() - 1);
 }
 
 #[test]

@@ -5,13 +5,14 @@ use std::process::Command;
 
 use crate::skips::root;
 
+/// The last row must count although it has no newline.
 const TABLE: &str = "\
-first   | always  | 1 | | passes with a gap | echo SKIPPED one case
-even    | turn    | 1 | | is skipped        | sh -c 'echo no cluster; exit 3'
-odd     | turn    | 1 | | fails             | false
-last    | always  | 1 | | passes            | true
-release | release | 1 | | passes            | true
-";
+first   | always  | 0:01 | | passes with a gap | echo SKIPPED one case
+even    | 0       | 0:01 | | is skipped        | sh -c 'echo no cluster; exit 3'
+odd     | 1       | 0:01 | | fails             | false
+third   | 2       | 0:09 | | sees its seeds    | test $SIM_TURN/$PROPTEST_RNG_SEED = 5/5
+last    | always  | 0:01 | | passes            | true
+release | release | 0:01 | | passes            | true";
 
 struct Run {
     status: Option<i32>,
@@ -26,7 +27,7 @@ fn run(name: &str, turn: u32) -> Run {
     fs::write(&table, TABLE).unwrap();
 
     let mut command = Command::new(root().join(".ci/suite"));
-    command.arg(name).env("SUITES", table).env("SIM_TURN", turn.to_string());
+    command.arg(name).env("SUITES", table).envs(["SIM_TURN", "PROPTEST_RNG_SEED"].map(|name| (name, turn.to_string())));
     let done = command.env("CARGO_TARGET_DIR", folder.path()).env("TOOLS", folder.path()).output().unwrap();
 
     let output = String::from_utf8(done.stdout).unwrap();
@@ -39,18 +40,18 @@ fn run(name: &str, turn: u32) -> Run {
 
 #[test]
 fn ci_lists_what_it_skipped_and_how_to_repeat_it() {
-    let run = run("ci", 4);
+    let run = run("ci", 3);
 
     assert_eq!(run.status, Some(0));
     assert_eq!(run.results, ["first passed", "even skipped", "last passed"]);
     let ending = "Skipped in first: one case\nSkipped even: no cluster\n\
-                  To repeat this run: make suite NAME='ci' SIM_TURN=4\n";
+                  To repeat this run: make suite NAME='ci' SIM_TURN=3\n";
     assert!(run.output.ends_with(ending), "{}", run.output);
 }
 
 #[test]
 fn ci_stops_at_a_failure() {
-    let run = run("ci", 5);
+    let run = run("ci", 4);
 
     assert_eq!(run.status, Some(1));
     assert_eq!(run.results, ["first passed", "odd FAILED", "last not run"]);
@@ -58,14 +59,42 @@ fn ci_stops_at_a_failure() {
 
 #[test]
 fn all_runs_every_suite_despite_a_failure() {
-    let run = run("all", 0);
+    let run = run("all", 5);
 
     assert_eq!(run.status, Some(1));
-    assert_eq!(run.results, ["first passed", "even skipped", "odd FAILED", "last passed", "release passed"]);
+    assert_eq!(
+        run.results,
+        ["first passed", "even skipped", "odd FAILED", "third passed", "last passed", "release passed"]
+    );
 }
 
 #[test]
 fn a_named_suite_that_does_not_run_is_no_success() {
     assert_eq!(run("even", 0).status, Some(3));
     assert_eq!(run("unknown", 0).status, Some(2));
+}
+
+/// Runs `make turn` in a small clone, and returns whether it succeeded and the number that it left.
+fn make_turn(turn: u32) -> (bool, u32) {
+    let clone = tempfile::tempdir().unwrap();
+    let mut copy = Command::new("cp");
+    copy.args(["--parents", "Makefile", ".ci/suite", ".ci/mirror.py"]).arg(clone.path());
+    assert!(copy.current_dir(root()).status().unwrap().success());
+    fs::write(clone.path().join(".ci/suites"), TABLE).unwrap();
+    fs::write(clone.path().join(".ci/turn"), format!("{turn}\n")).unwrap();
+
+    let mirror = tempfile::tempdir().unwrap();
+    let mut make = Command::new("make");
+    make.args(["turn", "ARGS=--list"]).env("CI_DIR", mirror.path()).env_remove("MAKEFLAGS");
+    let done = make.current_dir(clone.path()).output().unwrap();
+
+    let number = fs::read_to_string(clone.path().join(".ci/turn")).unwrap();
+    (done.status.success(), number.trim().parse().unwrap())
+}
+
+#[test]
+fn the_turn_advances_only_if_the_whole_next_slice_passes() {
+    assert_eq!(make_turn(2), (false, 2), "the next slice is skipped");
+    assert_eq!(make_turn(3), (false, 3), "the next slice fails");
+    assert_eq!(make_turn(4), (true, 5));
 }

@@ -60,7 +60,7 @@ async fn a_dead_node_is_replaced_without_an_operator_and_used_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "long: `make suite NAME=long-erasure` runs it"]
+#[ignore = "long: `make suite NAME=faults-erasure` runs it"]
 async fn a_node_is_drained_and_three_voters_become_six_under_load() {
     on_cluster(options(3, &[NO_COOLDOWN]), async |cluster| -> Test {
         let mut raw = client(cluster, 0);
