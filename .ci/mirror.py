@@ -101,6 +101,9 @@ def main(command: list[str]) -> None:
 
     os.chdir(mirror)
     os.environ.update(PWD=str(mirror), CARGO_TARGET_DIR=str(directory / "target"))
+    # With CI=true, Cargo would turn incremental compilation off, and build a second copy of our crates.
+    os.environ.setdefault("CARGO_INCREMENTAL", "1")
+
     # Python ignores these signals, and the command would inherit that.
     for number in (signal.SIGPIPE, signal.SIGXFSZ):
         signal.signal(number, signal.SIG_DFL)
