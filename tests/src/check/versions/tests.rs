@@ -180,7 +180,7 @@ fn simulate(seed: u64, clients: u64, ops: u64) -> Vec<Versioned> {
         let mut record = match rng.below(10) {
             0..=2 => put(id, at),
             3 => mark(id, at),
-            4 if !known.is_empty() => remove(rng.pick(&known), at),
+            4 if !known.is_empty() => remove(rng.pick(&known).as_str(), at),
             5 if !known.is_empty() => {
                 let id = (*rng.pick(&known)).clone();
                 get_version(&id, shown(held.iter().find(|one| **one == id)), at)
