@@ -21,7 +21,7 @@ fn key(rng: &mut Rng) -> &'static str {
         "%73ecret/doc",
         "PUBLIC/doc",
     ];
-    rng.pick(&keys)
+    rng.pick::<&str>(&keys)
 }
 
 /// `call` with one to three changes.
