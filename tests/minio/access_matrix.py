@@ -243,7 +243,8 @@ def measure(programs, stack):
         return done.stdout + done.stderr
 
     keys = {ROOT[0]: (ROOT[1], ROOT[0]), **create_identities(run, programs.mc, folder)}
-    print(said := run(programs.holdfast, "provision", "--from-minio", "iam", "provision.toml", expect=1), flush=True)
+    convert = ["provision", "--from-minio", "iam", "--minio-root-user", ROOT[0], "provision.toml"]
+    print(said := run(programs.holdfast, *convert, expect=1), flush=True)
     disabled = set(re.findall(r'"([^"]+)"(?: of "[^"]+")? is disabled: .*cannot be translated', said))
     assert disabled == {"untranslatable", "untranslatable-member", "untranslatable-key"}, f"{disabled} are disabled."
     run(programs.holdfast, "provision", "provision.toml")

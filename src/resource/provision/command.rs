@@ -28,6 +28,9 @@ pub struct ProvisionCommand {
     /// Do not contact a cluster; instead, write FILE from the MinIO IAM export in DIR
     #[arg(long, value_name = "DIR")]
     from_minio: Option<PathBuf>,
+    /// MinIO's root user (MINIO_ROOT_USER), whose access keys get all S3 permissions; without it, they are left out
+    #[arg(long, value_name = "NAME", requires = "from_minio")]
+    minio_root_user: Option<String>,
     /// Check the file and list what would change, without changing anything
     #[arg(long, conflicts_with = "from_minio")]
     dry_run: bool,
@@ -43,9 +46,9 @@ pub struct ProvisionCommand {
 
 impl Run for ProvisionCommand {
     fn run(self, _: &Program) -> CommandResult {
-        let Self { file, from_minio, dry_run, allow_pending, wait, api } = self;
+        let Self { file, from_minio, minio_root_user, dry_run, allow_pending, wait, api } = self;
         if let Some(export) = from_minio {
-            return minio::convert::run(&export, &file);
+            return minio::convert::run(&export, minio_root_user, &file);
         }
         let path = match (dry_run, allow_pending || wait) {
             (true, _) => DRY_RUN,

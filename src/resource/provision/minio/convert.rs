@@ -15,7 +15,7 @@ const ASSETS: &str = "iam-assets";
 
 /// Writes `file`, and the secrets into a folder next to it. Existing files are never replaced. Fails if a user or key
 /// could not be translated.
-pub fn run(export: &Path, file: &Path) -> CommandResult {
+pub fn run(export: &Path, root_user: Option<String>, file: &Path) -> CommandResult {
     let inner = export.join(ASSETS);
     let read = |name: &str| {
         let read = |dir: &Path| match text::markup(&dir.join(name), Markup::Json, &host::read) {
@@ -28,7 +28,7 @@ pub fn run(export: &Path, file: &Path) -> CommandResult {
             None => read(export)?,
         })
     };
-    let export = Export::read(read).map_err(failed)?;
+    let export = Export::read(read).map_err(failed)?.with_root_user(root_user);
     let secrets = format!("{}-secrets", file.file_stem().unwrap_or_default().to_string_lossy());
     let ConvertedExport { provision, secrets, notes, problems } = export.convert(&secrets);
     let text = toml::to_string_pretty(&provision).map_err(failed)?;

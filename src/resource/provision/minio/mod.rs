@@ -27,8 +27,6 @@ use crate::text::secret;
 pub const ROOT: &str = "minio-root";
 /// The name of [`no_owner_access`].
 pub const NO_OWNER_ACCESS: &str = "minio-no-owner-access";
-/// The claims of an access key that does not come from an identity provider or a directory.
-const USUAL_CLAIMS: [&str; 6] = ["accessKey", "exp", "parent", "sa-policy", "sessionPolicy", "sessionPolicy-extracted"];
 /// The characters that are percent-encoded in the name of a secret's file.
 const IN_FILE_NAME: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'@').remove(b'+');
 
@@ -43,6 +41,8 @@ pub struct Export {
     of_groups: BTreeMap<String, Mapping>,
     /// The policies of users from a directory or an identity provider.
     of_sts_users: BTreeMap<String, Mapping>,
+    /// MinIO's root user, according to the operator. In the files, its keys look like those of a deleted user.
+    root_user: Option<String>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -123,7 +123,13 @@ impl Export {
             of_users: file("user_mappings.json", read("user_mappings.json")?)?,
             of_groups: file("group_mappings.json", read("group_mappings.json")?)?,
             of_sts_users: file("stsuser_mappings.json", read("stsuser_mappings.json")?)?,
+            root_user: None,
         })
+    }
+
+    /// Names MinIO's root user, whose keys are otherwise left out.
+    pub fn with_root_user(self, root_user: Option<String>) -> Self {
+        Self { root_user, ..self }
     }
 
     /// Converts users, keys, groups and policies. The secrets are placed in the folder `secrets`.
@@ -245,14 +251,27 @@ impl Export {
             true if identity::principal_name(parent).is_ok() => parent.clone(),
             true => return moved.problems.push(format!("{about} is left out: its user is left out")),
             false if let Some(user) = in_directory => user.clone(),
-            false if self.root_user() == Some(parent) => moved.add_root(self),
+            false if self.root_user.as_ref() == Some(parent) => {
+                let root = moved.add_root(self);
+                moved.notes.push(format!("{about} goes to the user {root}, which has all S3 permissions"));
+                root
+            }
             false => {
-                let why = "its user is not in the export, and is probably from an identity provider";
+                let why = match self.root_user {
+                    Some(_) => "its user is not in the export, and is not the root user that you named",
+                    None => {
+                        "its user is not in the export. If that is MinIO's root user, name it with --minio-root-user"
+                    }
+                };
                 return moved.problems.push(format!("{about} is left out: {why}"));
             }
         };
         let translate = if in_directory.is_some() { translate_for_directory } else { translate };
-        let policy = match account.own_policy().map(translate) {
+        let translated = match account.lacks_own_policy() {
+            true => Some(Err("it is not in the export".to_owned())),
+            false => account.own_policy().map(translate),
+        };
+        let policy = match translated {
             None => None,
             Some(Ok(Translation { text, notes })) => {
                 moved.notes.extend(notes.iter().map(|note| format!("the policy of {about} {note}")));
@@ -270,23 +289,16 @@ impl Export {
         let (enabled, policy) = ((!enabled).then_some(false), policy.map(Value::String));
         moved.add_key(secrets, KeyEntry { enabled, expires, policy, ..key_entry(&user, id) }, &account.secret_key);
     }
-
-    /// The export does not name the root user. It is the parent of local keys that is not a user, if there is only one.
-    fn root_user(&self) -> Option<&String> {
-        let is_local =
-            |account: &&Account| account.claims.iter().flatten().all(|(name, _)| USUAL_CLAIMS.contains(&name.as_str()));
-        let external: BTreeSet<_> = self.accounts.values().filter(|it| !is_local(it)).map(|it| &it.parent).collect();
-        let parents = self.accounts.values().map(|account| &account.parent);
-        let unknown: BTreeSet<_> = parents
-            .filter(|it| !self.users.contains_key(*it) && !external.contains(it) && !directory::is_entry(it))
-            .collect();
-        unknown.first().copied().filter(|_| unknown.len() == 1)
-    }
 }
 
 impl Account {
     fn claim(&self, name: &str) -> Option<&str> {
         self.claims.as_ref()?.get(name)?.as_str()
+    }
+
+    /// Whether the claims say that a policy restricts the key, although the export has none.
+    fn lacks_own_policy(&self) -> bool {
+        self.claim("sa-policy") == Some("embedded-policy") && self.session_policy.is_none()
     }
 
     /// MinIO treats a policy without a version and statements as no policy.
@@ -317,7 +329,6 @@ impl ConvertedExport {
                 policies,
                 tenant: None,
             });
-            self.notes.push(format!("user {name} gets the access keys of MinIO's root user, and all S3 permissions"));
         }
         name
     }

@@ -43,7 +43,7 @@ fn export(name: &str) -> Result<Option<Vec<u8>>, String> {
 
 #[test]
 fn users_keep_their_keys_groups_and_rights() {
-    let moved = Export::read(export).unwrap().convert("secrets");
+    let moved = Export::read(export).unwrap().with_root_user(Some("minioadmin".to_owned())).convert("secrets");
     let Provision { users, groups, keys, policies, .. } = &moved.provision;
     let names = |policies: &Option<BTreeSet<String>>| policies.iter().flatten().cloned().collect::<Vec<_>>().join(",");
     let users: Vec<_> = users.iter().map(|user| (&*user.name, user.enabled, names(&user.policies))).collect();
@@ -116,7 +116,7 @@ fn secrets_arrive_as_they_are() {
 
 #[test]
 fn the_file_that_is_written_is_the_one_that_is_read() {
-    let moved = Export::read(export).unwrap().convert("secrets");
+    let moved = Export::read(export).unwrap().with_root_user(Some("minioadmin".to_owned())).convert("secrets");
     let text = toml::to_string_pretty(&moved.provision).unwrap();
     let read = |path: &std::path::Path| {
         let secret = moved.secrets.iter().find(|(file, _)| path == std::path::Path::new("/p").join(file));
@@ -152,4 +152,26 @@ fn a_member_of_a_disabled_group_arrives_disabled() {
     let moved = moved(&json!({ "users": { "ann": user, "bob": user }, "groups": groups }));
     assert_eq!(moved.provision.users.iter().map(|user| user.enabled).collect::<Vec<_>>(), [Some(false), Some(true)]);
     assert!(moved.problems.is_empty() && moved.notes[0].contains("closed"), "{moved:?}");
+}
+
+#[test]
+fn a_key_of_an_unknown_user_is_left_out_and_named() {
+    for root_user in [None, Some("another".to_owned())] {
+        let moved = Export::read(export).unwrap().with_root_user(root_user).convert("secrets");
+
+        assert!(moved.provision.keys.iter().all(|key| key.access_key != "KEY3"));
+        assert!(moved.provision.users.iter().all(|user| user.name != ROOT));
+        assert!(moved.problems.concat().contains(r#""KEY3" of "minioadmin" is left out"#), "{:?}", moved.problems);
+    }
+}
+
+#[test]
+fn a_key_whose_own_policy_is_missing_does_not_inherit_that_of_its_user() {
+    let claims = json!({ "sa-policy": "embedded-policy" });
+    let key = json!({ "parent": "ann", "secretKey": "12345678", "claims": claims, "sessionPolicy": null });
+    let moved = moved(&json!({ "users": { "ann": { "secretKey": "12345678" } }, "svcaccts": { "KEY": key } }));
+
+    assert_eq!(moved.provision.keys[1].enabled, Some(false));
+    assert_eq!(moved.provision.keys[1].policy, Some(whole_policy("Deny").into()));
+    assert!(moved.problems[0].contains(r#""KEY" of "ann" is disabled"#), "{:?}", moved.problems);
 }
