@@ -110,6 +110,8 @@ pub struct WriteResult {
     pub ack: AckMode,
     /// The write repeated an earlier one, so the caller has to reclaim the blob that it has uploaded.
     pub unused_blob: bool,
+    /// The outcome is that of an earlier attempt of the client's request.
+    pub is_repeat: bool,
 }
 
 /// An object being read.

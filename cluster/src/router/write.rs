@@ -37,6 +37,7 @@ pub(super) struct RequestOutcome {
     /// Whether an earlier attempt with this id had an unknown outcome.
     pub repeated: bool,
     unused_blob: bool,
+    is_repeat: bool,
 }
 
 impl RouterCore {
@@ -56,9 +57,10 @@ impl RouterCore {
                 Request::Write(WriteRequest { group, request, ack, deadline_ms, write: write.clone(), actor, pin })
             };
             let LeaderResponse { group, response, repeated } = self.lead(lead, &build).await?;
+            let is_repeat = matches!(response, Response::WrittenOnce { is_repeat: TrailingField(Some(true)), .. });
             let (mut outcome, ack, unused_blob, is_older) = match response {
                 Response::Written { outcome, ack } => (outcome, ack, false, request.is_of_client()),
-                Response::WrittenOnce { outcome, ack, unused_blob } => (outcome, ack, unused_blob, false),
+                Response::WrittenOnce { outcome, ack, unused_blob, .. } => (outcome, ack, unused_blob, false),
                 other => return Err(self.unexpected_response(&other)),
             };
             for refusal in outcome.refusals_mut() {
@@ -69,7 +71,7 @@ impl RouterCore {
             }
             // An older leader would return this refusal for every retry of the client.
             if !(is_older && outcome.is_temporary() && shard(&self.view()) == Some(group)) {
-                return Ok(RequestOutcome { outcome, ack, group, repeated, unused_blob });
+                return Ok(RequestOutcome { outcome, ack, group, repeated, unused_blob, is_repeat });
             }
             if repeated {
                 return Err(self.unknown("an older leader refused the write after an unanswered attempt"));
@@ -146,7 +148,14 @@ impl RouterCore {
                     newer = Some(found);
                 }
                 WriteOutcome::Refused(refusal) => return Err(RouteError::Refused(refusal)),
-                outcome => return Ok(WriteResult { outcome, ack: done.ack, unused_blob: done.unused_blob }),
+                outcome => {
+                    return Ok(WriteResult {
+                        outcome,
+                        ack: done.ack,
+                        unused_blob: done.unused_blob,
+                        is_repeat: done.is_repeat,
+                    });
+                }
             }
         }
     }

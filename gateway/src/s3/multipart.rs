@@ -184,7 +184,7 @@ pub async fn upload_part(
     let input = &mut req.input;
     let claim = ChecksumClaim::new(input.content_md5.as_deref(), &claimed_checksums!(input), &req.headers)?;
     let bucket = s3.bucket(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
-    s3.check_site_role(&bucket).await?;
+    s3.check_site_role(&bucket, &req.extensions).await?;
     let upload = s3.stores.local.open_upload(&bucket, &key, id).await?;
     let claim = claim_of_part(claim, &upload)?;
     let call = Call::of(&req.extensions).map(Arc::as_ref);

@@ -35,7 +35,7 @@ pub async fn object(s3: &S3Service, req: &mut S3Request<PutObjectInput>) -> S3Re
     let wanted = s3.wanted(&new_object!(input, key), &req.extensions)?;
     let condition = condition::of_write(input.if_match.as_ref(), input.if_none_match.as_ref());
     let bucket = s3.bucket(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
-    s3.check_site_role(&bucket).await?;
+    s3.check_site_role(&bucket, &req.extensions).await?;
     let said = acl_request!(object input);
     let (owner, acl) = s3.new_owner(&bucket, requester(&req.extensions).as_deref(), &said).await?;
     attributes.acl = acl;

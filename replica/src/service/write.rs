@@ -10,7 +10,7 @@ use holdfast_wire::id::{BlobId, NodeId, RequestId};
 use holdfast_wire::object::NewBody;
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::replication::SiteRole;
-use holdfast_wire::request::{ObjectPin, Refusal, Response, Write, WriteOutcome, WriteRequest};
+use holdfast_wire::request::{ObjectPin, Refusal, Response, TrailingField, Write, WriteOutcome, WriteRequest};
 use tokio::time::Instant;
 
 use super::Handler;
@@ -80,7 +80,8 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
     }
     let request = (!PlantedBug::AppliedTwice.is_planted()).then_some(id);
     let body_len = write.new_body().map_or(0, NewBody::len);
-    let (mut outcome, ack) = propose(handler, &group, &bucket, request, (write, actor, pin), ack, deadline).await?;
+    let Committed { mut outcome, ack, is_repeat } =
+        propose(handler, &group, &bucket, request, (write, actor, pin), ack, deadline).await?;
     group.count_written(body_len);
     if feed.is_some() {
         handler.feeds.written(&group, bucket.id);
@@ -92,7 +93,7 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
     }
     name_split(&group, &mut outcome);
     Ok(match id.is_of_client() {
-        true => Response::WrittenOnce { outcome, ack, unused_blob: false },
+        true => Response::WrittenOnce { outcome, ack, unused_blob: false, is_repeat: TrailingField(Some(is_repeat)) },
         false => Response::Written { outcome, ack },
     })
 }
@@ -122,7 +123,7 @@ async fn answer_repeat(
         Some(NewBody::Inline(_)) | None => false,
     };
     name_split(group, &mut outcome);
-    Ok(Response::WrittenOnce { outcome, ack, unused_blob })
+    Ok(Response::WrittenOnce { outcome, ack, unused_blob, is_repeat: TrailingField(Some(true)) })
 }
 
 /// Tells a gateway with a stale map where the keys have gone.
@@ -130,6 +131,14 @@ fn name_split(group: &RaftGroup, outcome: &mut WriteOutcome) {
     for refusal in outcome.refusals_mut().filter(|refusal| **refusal == Refusal::WrongShard) {
         *refusal = group.index().last_split().map_or(Refusal::WrongShard, Refusal::Moved);
     }
+}
+
+/// The result of a proposed write.
+struct Committed {
+    outcome: WriteOutcome,
+    ack: AckMode,
+    /// An earlier attempt of the client was still ahead in the log, and the outcome is its.
+    is_repeat: bool,
 }
 
 async fn propose(
@@ -140,7 +149,7 @@ async fn propose(
     (write, actor, pin): (Write, Option<Arc<Actor>>, Option<Box<ObjectPin>>),
     ack: AckMode,
     deadline: Instant,
-) -> Result<(WriteOutcome, AckMode), CallError> {
+) -> Result<Committed, CallError> {
     let mut awaited = (ack == AckMode::All).then(|| Destination::of(&write)).flatten();
     let (proposed, mut holders) = match new_blob(group, bucket, &write)? {
         Some(blob) => Box::pin(propose_blob(handler, group, request, (write, actor), blob, ack, deadline)).await?,
@@ -156,8 +165,9 @@ async fn propose(
         let reason = format!("the request id belongs to another request: {}", proposed.outcome);
         return Err(CallError::Malformed { reason });
     };
-    // An earlier attempt of the client was still ahead in the log.
-    if request.is_some_and(|request| request.is_of_client() && group.index().is_repeat(request, proposed.index)) {
+    let is_repeat =
+        request.is_some_and(|request| request.is_of_client() && group.index().is_repeat(request, proposed.index));
+    if is_repeat {
         if outcome.is_temporary() {
             return Err(CallError::unavailable("an earlier attempt of the request has only just been refused"));
         }
@@ -169,7 +179,7 @@ async fn propose(
         let stored = CommittedWrite { bucket, destination, seq: *seq, index: proposed.index, holders };
         Box::pin(ack_all::wait(&handler.custody, group, stored, deadline)).await?;
     }
-    Ok((outcome, proposed.ack))
+    Ok(Committed { outcome, ack: proposed.ack, is_repeat })
 }
 
 /// Proposes a write that brings a new blob. Also returns the nodes that are known to have their share of it.

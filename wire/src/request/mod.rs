@@ -205,6 +205,8 @@ pub enum Response {
         ack: AckMode,
         /// The outcome is that of an earlier attempt, and no entry names the blob of this one.
         unused_blob: bool,
+        /// The outcome is that of an earlier attempt. Releases before protocol version 6 do not say.
+        is_repeat: TrailingField<bool>,
     },
     /// To [`RootRequest::SiteSettings`]. The settings have no identities; those follow from the update.
     SiteSettings(Box<SiteSettings>, Box<IdentityUpdate>),

@@ -384,7 +384,8 @@ async fn a_temporary_refusal_that_an_older_leader_may_have_remembered_is_not_fin
     send().await.unwrap();
 
     let outcome = WriteOutcome::Refused(Refusal::BacklogFull);
-    let current = Response::WrittenOnce { outcome, ack: AckMode::Majority, unused_blob: false };
+    let current =
+        Response::WrittenOnce { outcome, ack: AckMode::Majority, unused_blob: false, is_repeat: Default::default() };
     bench.fleet.node(1).script(move |_| ok(current.clone()));
     assert_eq!(send().await.unwrap_err(), RouteError::Refused(Refusal::BacklogFull));
     assert_eq!(bench.fleet.node(1).calls().len(), 3);

@@ -20,7 +20,7 @@ use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use self::directives::Directives;
 use self::source::{ATTEMPTS, CopySource, check_authorized};
-use super::answer::{etag, set_checksum_and_kind, timestamp, version_id, written};
+use super::answer::{etag, set_checksum_and_kind, timestamp, written};
 use super::encryption::{encryption_headers, new_object, source_customer};
 use super::grants::acl_request;
 use super::lifecycle::ExpiryInputs;
@@ -119,7 +119,7 @@ pub async fn object(s3: &S3Service, mut req: S3Request<CopyObjectInput>) -> S3Re
                 applied = seal;
                 answer
             };
-            let mut response = copied(&answer, version_id(&from.bucket, &source.summary))?;
+            let mut response = copied(&answer, repeat::source_version(&answer, &from, source))?;
             if let (Some(expires), WriteOutcome::Stored { modified_ms, .. }) = (expires, &answer.outcome) {
                 response.output.expiration = expires.told(&bucket, key.as_str(), *modified_ms);
             }

@@ -16,7 +16,7 @@ use super::repeat;
 use super::source::{ATTEMPTS, CopySource, check_authorized};
 use crate::auth::key_use::key_user;
 use crate::call::{Invocation, source_name};
-use crate::s3::answer::{etag, set_checksum, timestamp, version_id, written};
+use crate::s3::answer::{etag, set_checksum, timestamp, written};
 use crate::s3::encryption::{customer, encryption_headers, source_customer};
 use crate::s3::request::{key, modes, part_number, upload_id};
 use crate::s3::{S3Service, condition};
@@ -102,14 +102,15 @@ pub async fn object(
                 match s3.router.write_as(once, &bucket, &key, modes, Write::CopyPart(copy)).await {
                     Err(RouteError::Refused(Refusal::SourceChanged)) => continue,
                     answer => {
-                        return part_copied(&answer.map_err(of_route)?, version_id(&from.bucket, &source.summary));
+                        let answer = answer.map_err(of_route)?;
+                        return part_copied(&answer, repeat::source_version(&answer, &from, source));
                     }
                 }
             }
             let Some(body) = from.read(&head, range, Some(algorithm)).await? else { continue };
             let answer =
                 s3.stores.local.put_part(&bucket, modes, (&upload, number), customer.as_ref(), writer, body).await?;
-            let mut response = part_copied(&answer, version_id(&from.bucket, &source.summary))?;
+            let mut response = part_copied(&answer, repeat::source_version(&answer, &from, source))?;
             encryption_headers!(response.output, upload.attributes.seal.as_ref(), customer.as_ref());
             return Ok(response);
         }

@@ -4,12 +4,15 @@ use holdfast_cluster::router::{RequestModes, RouteError, WriteResult};
 use holdfast_gateway_protocol::error::of_route;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::{GroupId, ObjectKey, Seq, VersionId};
+use holdfast_wire::object::Object;
 use holdfast_wire::request::{CopyObject, Write};
 use http::Extensions;
 use s3s::{S3Error, S3Result};
 
+use super::source::CopySource;
 use crate::call::{Call, Invocation};
 use crate::s3::S3Service;
+use crate::s3::answer::version_id;
 
 /// No object has this sequence number.
 const NO_SOURCE: Seq = Seq { group: GroupId::ROOT, index: u64::MAX };
@@ -46,4 +49,11 @@ pub async fn first_outcome(
         Err(RouteError::Refused(_)) => Err(error),
         answer => answer.map_err(of_route),
     }
+}
+
+/// The value of `x-amz-copy-source-version-id`. An earlier attempt may have copied another version than this one has
+/// found, unless the request names it.
+pub fn source_version(answer: &WriteResult, from: &CopySource<'_>, source: &Object) -> Option<String> {
+    let is_known = !answer.is_repeat || from.id.is_some();
+    version_id(&from.bucket, &source.summary).filter(|_| is_known)
 }

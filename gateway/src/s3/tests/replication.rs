@@ -80,3 +80,28 @@ async fn a_standby_refuses_an_upload_but_a_cached_role_does_not() {
     gateway.node.change_replication(PROMOTE).await;
     assert_eq!(gateway.send("PUT", "/bucket/key", &[], "data").await.status, 200);
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_retry_of_an_applied_upload_gets_its_outcome_after_a_fence() {
+    let gateway = Gateway::start().await;
+    make_standby(&gateway.node).await;
+    gateway.node.change_replication(PROMOTE).await;
+    let put = async |path: &str, invocation: &str| {
+        gateway.as_root("PUT", path, &[("amz-sdk-invocation-id", invocation)], pattern(100_001)).await
+    };
+
+    let upload = gateway.send("POST", "/bucket/key?uploads", &[], "").await.element("UploadId");
+    let paths = ["/bucket/key".to_owned(), format!("/bucket/key?partNumber=1&uploadId={upload}")];
+    for path in &paths {
+        assert_eq!(put(path, "applied").await.status, 200);
+    }
+
+    gateway.node.change_replication(ReplicationChange::Fence).await;
+    // The gateway's record of the bucket expires.
+    tokio::time::sleep(std::time::Duration::from_secs(30)).await;
+
+    for path in &paths {
+        assert_eq!(put(path, "new").await.status, 403, "{path}");
+        assert_eq!(put(path, "applied").await.status, 200, "{path}");
+    }
+}

@@ -15,6 +15,7 @@ use super::Test;
 
 const BUCKET: &str = "repeats";
 const INVOCATION: &str = "amz-sdk-invocation-id";
+const SOURCE_VERSION: &str = "x-amz-copy-source-version-id";
 const LARGE: usize = 300_000;
 
 /// A client that sends each request through the next gateway.
@@ -60,6 +61,9 @@ impl Client {
         }
         for name in ["ETag", "LastModified", "UploadId", "DeleteMarkerVersionId"] {
             assert_eq!(xml::texts(&first.text(), name), xml::texts(&again.text(), name), "{name} of {}", call.path);
+        }
+        if let Some(version) = again.header(SOURCE_VERSION) {
+            assert_eq!(first.header(SOURCE_VERSION), Some(version), "the source of {}", call.path);
         }
         Ok(first)
     }
@@ -138,7 +142,8 @@ async fn copies(client: &mut Client) -> Test {
         let target = format!("copy{number}/k");
         client.done(put("copy0/source").body("source")).await?;
         let between = if number % 2 == 0 { put("copy0/source") } else { object(Method::DELETE, "copy0/source") };
-        client.around(copy("copy0/source", &target).header("if-none-match", "*"), Some(between)).await?;
+        let first = client.around(copy("copy0/source", &target).header("if-none-match", "*"), Some(between)).await?;
+        assert!(first.header(SOURCE_VERSION).is_some());
         assert_eq!(client.done(object(Method::GET, &target)).await?.text(), "source");
         assert_eq!(client.versions(&target).await?, 1);
     }
