@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use holdfast_cluster::membership::NodeLink;
 use holdfast_replica::plan::change::{
-    NoHome, PLACE, PlacementChange, PlacementRefusal, PlacementRequest, crowded_shard,
+    NEXT_NODE_ID, NoHome, PLACE, PlacementChange, PlacementRefusal, PlacementRequest, crowded_shard,
 };
 use holdfast_replica::plan::domains::Locations;
 use holdfast_replica::plan::targets::SharedZones;
@@ -46,6 +46,17 @@ impl Cluster {
                 Err(older) => self.place_through_older(older, request).await,
             };
         }
+    }
+
+    /// Whether the cluster is known to have never had a node with this ID. A root leader of 0.3.0 does not tell.
+    pub async fn has_never_had(&self, node: NodeId) -> Result<bool, CallError> {
+        let ask = |leader: Arc<NodeLink>, within| async move {
+            match self.call_node::<_, NodeId>(leader.node, NEXT_NODE_ID, &(), within).await {
+                Err(CallError::Malformed { .. }) => Ok(false),
+                next => next.map(|next| !(NodeId(1)..next).contains(&node)),
+            }
+        };
+        self.router.at_leader(GroupId::ROOT, READ_TIMEOUT, Instant::now() + READ_TIMEOUT, ask).await
     }
 
     /// Checks the zones and machines as [`PlacementChange::ErasureOn`] would, and changes nothing.

@@ -45,18 +45,28 @@ impl Router {
         while_member: bool,
         may_hold: &(dyn Fn(GroupId) -> bool + Sync),
     ) -> Vec<(GroupId, Result<Handover, CallError>)> {
-        let pending = self.test_all(&|group| HandoverRequest::new(group, node, while_member, Evidence::Queues)).await;
+        let has_passed = |handover: &Handover| handover.pending.is_none();
+        let pending =
+            self.test_all(&|group| HandoverRequest::new(group, node, while_member, Evidence::Queues), has_passed).await;
         if !pending.is_empty() {
             return pending;
         }
 
         let evidence = |group| if may_hold(group) { Evidence::Verified(Requester::Command) } else { Evidence::Queues };
-        self.test_all(&|group| HandoverRequest::new(group, node, while_member, evidence(group))).await
+        self.test_all(&|group| HandoverRequest::new(group, node, while_member, evidence(group)), has_passed).await
+    }
+
+    /// Like [`pending_handovers`](Self::pending_handovers), but a group passes once its leader confirms a committed
+    /// membership without the node, even if blobs are missing.
+    pub async fn pending_departures(&self, node: NodeId) -> Vec<(GroupId, Result<Handover, CallError>)> {
+        let has_left = |handover: &Handover| handover.pending.as_ref().is_none_or(|pending| !pending.member);
+        self.test_all(&|group| HandoverRequest::new(group, node, false, Evidence::Queues), has_left).await
     }
 
     async fn test_all(
         &self,
         request_for: &(dyn Fn(GroupId) -> HandoverRequest + Sync),
+        has_passed: fn(&Handover) -> bool,
     ) -> Vec<(GroupId, Result<Handover, CallError>)> {
         let mut untested: Vec<GroupId> = self.core.view().map().groups.iter().map(|place| place.group).collect();
         let mut passed: BTreeMap<GroupId, Handover> = BTreeMap::new();
@@ -66,7 +76,7 @@ impl Router {
                 let mut pending = Vec::new();
                 for (group, result) in join_all(groups.iter().map(test)).await {
                     match result {
-                        Ok(handover) if handover.pending.is_none() => drop(passed.insert(group, handover)),
+                        Ok(handover) if has_passed(&handover) => drop(passed.insert(group, handover)),
                         result => pending.push((group, result)),
                     }
                 }

@@ -47,7 +47,7 @@ use crate::erasure::assemble;
 use crate::erasure::recode::confirm::{self, CONFIRM_COPIES};
 use crate::erasure::restore::{self, RESTORE};
 use crate::member::marks::MARKS;
-use crate::plan::change::PLACE;
+use crate::plan::change::{NEXT_NODE_ID, PLACE};
 use crate::raft::message::{
     APPEND, Append, Appended, LeadershipTransfer, ROUND, RoundRequest, RoundResponse, SNAPSHOT, TRANSFER, VOTE,
     VoteQuery, VoteReply,
@@ -163,6 +163,7 @@ pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> 
             Ok((encode(&balance), Body::empty()))
         }
         .boxed(),
+        NEXT_NODE_ID => async move { Ok((encode(&place::next_node_id(&handler).await?), Body::empty())) }.boxed(),
         PLACE => async move {
             let placed = place::handle(&handler, decode(&head)?, Instant::now() + super::DEFAULT_TIMEOUT).await?;
             Ok((encode(&placed), Body::empty()))

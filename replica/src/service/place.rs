@@ -67,6 +67,13 @@ pub async fn handle(
     make_in_turn(handler, request, false, deadline).await
 }
 
+/// Handles [`NEXT_NODE_ID`](crate::plan::change::NEXT_NODE_ID).
+pub async fn next_node_id(handler: &Handler) -> Result<NodeId, CallError> {
+    let root = handler.member.group(GroupId::ROOT)?;
+    root.confirm(Instant::now() + super::DEFAULT_TIMEOUT).await?;
+    Ok(root.index().root().unwrap_or_default().next_node)
+}
+
 /// With `may_wait`, a drain is accepted although the only spare nodes of a group are down.
 async fn make_in_turn(
     handler: &Handler,

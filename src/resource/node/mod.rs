@@ -8,7 +8,6 @@ pub mod routes;
 mod safety;
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use holdfast_replica::plan::change::PlacementChange;
 use holdfast_replica::plan::targets::SharedZones;
@@ -19,15 +18,10 @@ use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::request::{RootRefusal, RootRequest};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use tokio::time::{Instant, sleep};
 
 use crate::cluster::status::drain::DrainProgress;
-use crate::cluster::status::{ClusterStatus, NodeView, RaftGroupView, drain};
+use crate::cluster::status::{ClusterStatus, NodeView, drain};
 use crate::cluster::{Cluster, OperationError, RemovalRisk};
-
-/// How long a removal with `lose_data` waits for the groups that need the node's vote, and how often it looks.
-const VOTER_CHANGE_WAIT: Duration = Duration::from_secs(5);
-const VOTER_CHANGE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A request to start or cancel a drain.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -54,7 +48,7 @@ pub struct RemoveNode {
     /// Remove the node even if a group could not tolerate another failure afterwards.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub last_spare: bool,
-    /// Remove the node immediately, even if it has the only copy of some objects.
+    /// Remove the node even if it has the only copy of some objects.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lose_data: bool,
     /// Take one step and respond with the progress. The node is removed only when `state` is `removed`.
@@ -70,7 +64,7 @@ pub struct RemoveNode {
 pub struct RemovalOptions {
     /// Remove the node even if a group could not tolerate another failure afterwards.
     pub last_spare: bool,
-    /// Remove the node immediately, even if it has the only copy of some objects.
+    /// Remove the node even if it has the only copy of some objects.
     pub lose_data: bool,
     pub shared_zones: SharedZones,
 }
@@ -128,8 +122,7 @@ pub async fn remove(cluster: &Cluster, node: &str, accepted: RemovalOptions) -> 
     let id = node.id;
     let remove = || cluster.place(PlacementChange::Remove(NodeId(id)), accepted.shared_zones);
     if accepted.lose_data {
-        remove().await?;
-        return Ok(wait_for_quorums(cluster, id, &safety::needed_for_quorum(&status, id)).await);
+        return remove().await.map(|()| DrainProgress::Leaving { id, waits: Vec::new() });
     }
     let start_drain = || cluster.place(PlacementChange::Drain(vec![NodeId(id)]), accepted.shared_zones);
     // A drain gets its votes back if its target stays down. The planner waits out every obstacle, but only the operator
@@ -159,28 +152,20 @@ pub async fn remove(cluster: &Cluster, node: &str, accepted: RemovalOptions) -> 
     remove().await.map(|()| DrainProgress::Leaving { id, waits })
 }
 
-/// Waits briefly until `groups`, which have no quorum without the removed node `id`, have changed their voters.
-async fn wait_for_quorums(cluster: &Cluster, id: u64, groups: &[u32]) -> DrainProgress {
-    let deadline = Instant::now() + VOTER_CHANGE_WAIT;
-    let has_changed = |group: &RaftGroupView| group.leader.is_some() && !group.voters.contains(&id);
-    let have_changed =
-        |status: ClusterStatus| status.groups.iter().filter(|group| groups.contains(&group.id)).all(has_changed);
-    while !(groups.is_empty() || cluster.view().is_some_and(|view| have_changed(ClusterStatus::of(&view)))) {
-        if Instant::now() >= deadline {
-            return DrainProgress::Leaving {
-                id,
-                waits: vec!["some groups have no quorum without its vote".to_owned()],
-            };
-        }
-        sleep(VOTER_CHANGE_INTERVAL).await;
-    }
-    DrainProgress::Removed { id }
-}
-
 /// Checks whether any group still needs a node that is [`DrainProgress::Leaving`].
-pub async fn removed(cluster: &Cluster, id: u64) -> Result<DrainProgress, OperationError> {
+///
+/// `lose_data` gives up the node's blobs, but never its vote: another voter may have failed a moment ago.
+pub async fn removed(cluster: &Cluster, id: u64, lose_data: bool) -> Result<DrainProgress, OperationError> {
     let status = ClusterStatus::of(&*cluster.view().ok_or(OperationError::NoView)?);
-    let waits = handover(cluster, &status, id, false).await;
+
+    // Every group would pass the tests for a mistyped ID.
+    let waits = match cluster.has_never_had(NodeId(id)).await {
+        Ok(true) => return Err(OperationError::NoSuchNode(id.to_string())),
+        Ok(false) if lose_data => drain::describe(&status, cluster.router.pending_departures(NodeId(id)).await),
+        Ok(false) => handover(cluster, &status, id, false).await,
+        Err(error) => vec![format!("the root group cannot confirm the removal: {error}")],
+    };
+
     let listed = status.nodes.iter().any(|node| node.id == id);
     Ok(if listed || !waits.is_empty() { DrainProgress::Leaving { id, waits } } else { DrainProgress::Removed { id } })
 }
@@ -263,22 +248,6 @@ mod tests {
         assert_eq!(known(&view), Some(0));
         view.heartbeats[2].0.files.kept.push(GroupId(1));
         assert_eq!(known(&view), Some(1));
-    }
-
-    /// The view of this cluster never changes.
-    #[tokio::test(start_paused = true)]
-    async fn giving_up_data_does_not_give_up_a_vote_that_a_quorum_needs() {
-        let mut view = healthy();
-        assert!(safety::needed_for_quorum(&ClusterStatus::of(&view), 2).is_empty());
-        for (heartbeat, _) in &mut view.heartbeats {
-            heartbeat.groups.iter_mut().for_each(|group| group.voters.retain(|voter| voter.0 != 3));
-        }
-        let status = ClusterStatus::of(&view);
-        let groups = safety::needed_for_quorum(&status, 2);
-        assert_eq!(groups.len(), status.groups.len());
-        let cluster = cluster(Some(view));
-        assert!(matches!(wait_for_quorums(&cluster, 2, &groups).await, DrainProgress::Leaving { id: 2, .. }));
-        assert_eq!(wait_for_quorums(&cluster, 3, &groups).await, DrainProgress::Removed { id: 3 });
     }
 
     #[tokio::test(start_paused = true)]

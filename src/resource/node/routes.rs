@@ -37,6 +37,7 @@ pub fn routes() -> Vec<Route> {
         .query(&[
             ("node", "Node name or id"),
             ("removed", "Instead of `node`: the id of a node in the state `leaving`"),
+            ("lose_data", "With `removed`: `true` waits only until no group has the node as a member"),
         ])
         .json(drained),
         RouteSpec::new(
@@ -62,11 +63,18 @@ async fn drain(admin: Arc<Admin>, request: RouteRequest) -> Result<(), AdminErro
 }
 
 async fn drained(admin: Arc<Admin>, request: RouteRequest) -> Result<DrainProgress, AdminError> {
+    let lose_data = request.query("lose_data").is_some_and(|value| value == "true");
     match (request.query("node"), request.query("removed").map(|id| id.parse())) {
         (Some(node), None) => Ok(super::drained(&admin.cluster, &node).await?),
-        (None, Some(Ok(id))) => Ok(super::removed(&admin.cluster, id).await?),
+        (None, Some(Ok(id))) => Ok(super::removed(&admin.cluster, id, lose_data).await?),
         _ => Err(AdminError::invalid("specify either `node` (a name or id) or `removed` (an id)")),
     }
+}
+
+/// Where to request the progress of a node that is [`DrainProgress::Leaving`].
+pub fn removal_progress_path(id: u64, lose_data: bool) -> String {
+    let option = if lose_data { "&lose_data=true" } else { "" };
+    format!("/v1/cluster/drained?removed={id}{option}")
 }
 
 /// Without `no_wait`, success means that the node's disk may be destroyed.
@@ -78,7 +86,7 @@ async fn remove(admin: Arc<Admin>, request: RouteRequest) -> Result<DrainProgres
     let steps = async {
         loop {
             last = match last {
-                DrainProgress::Leaving { id, .. } => super::removed(&admin.cluster, id).await?,
+                DrainProgress::Leaving { id, .. } => super::removed(&admin.cluster, id, lose_data).await?,
                 _ => super::remove(&admin.cluster, &node, accepted).await?,
             };
             if no_wait || matches!(last, DrainProgress::Removed { .. }) {
@@ -90,9 +98,10 @@ async fn remove(admin: Arc<Admin>, request: RouteRequest) -> Result<DrainProgres
     match (timeout(REMOVAL_TIMEOUT, steps).await, last) {
         (Ok(Err(error)), _) => Err(error.into()),
         (_, last) if no_wait || matches!(last, DrainProgress::Removed { .. }) => Ok(last),
-        (_, last @ DrainProgress::Leaving { id, .. }) => {
-            Err(AdminError::conflict(format!("not finished yet, poll /v1/cluster/drained?removed={id}: {last}")))
-        }
+        (_, last @ DrainProgress::Leaving { id, .. }) => Err(AdminError::conflict(format!(
+            "not finished yet, poll {}: {last}",
+            removal_progress_path(id, lose_data)
+        ))),
         (_, last) => Err(AdminError::conflict(format!("not removed yet, repeat the request: {last}"))),
     }
 }

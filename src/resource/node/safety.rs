@@ -10,15 +10,6 @@ pub fn has_successors(status: &ClusterStatus, node: &NodeView) -> bool {
     others.count() >= usize::from(status.copies) && groups.all(|group| status.has_majority(group))
 }
 
-/// The groups whose other voters are not a live majority without the node `id`.
-pub fn needed_for_quorum(status: &ClusterStatus, id: u64) -> Vec<u32> {
-    let groups = status.groups.iter().filter(|group| {
-        let others = group.voters.iter().filter(|voter| **voter != id && status.keeps_serving(group, **voter));
-        group.voters.contains(&id) && others.count() <= group.voters.len() / 2
-    });
-    groups.map(|group| group.id).collect()
-}
-
 /// Checks that every shard with erasure coding can replace `node`, and can rebuild its fragments if it is down or is
 /// removed at once (`lose_data`). A live node that is drained keeps its vote and its fragments until its successor has
 /// them.

@@ -99,6 +99,10 @@ async fn a_removal_that_was_interrupted_after_it_delisted_the_node_is_resumed() 
         let resume = format!("cluster remove {id} --resume");
         let refusal = run(cluster, 0, &resume).await.unwrap_err().to_string();
         assert!(refusal.contains("is still listed"), "{refusal}");
+        for mistyped in ["0 --resume", "4 --resume", "77 --resume --lose-data"] {
+            let refusal = run(cluster, 0, &format!("cluster remove {mistyped}")).await.unwrap_err().to_string();
+            assert!(refusal.contains("does not exist"), "{refusal}");
+        }
 
         // These are the command's first steps. No node can succeed n3, so it is delisted before its groups let it go.
         let delisted = || async {
@@ -112,6 +116,21 @@ async fn a_removal_that_was_interrupted_after_it_delisted_the_node_is_resumed() 
         let said = run(cluster, 0, &resume).await?;
         assert!(said.contains("these nodes remain: n1, n2\n"), "{said}");
         destroy(cluster, 2)?;
+        read_all(cluster, 0).await
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_removal_that_gives_up_data_ends_only_when_no_group_needs_the_vote() {
+    on_cluster(options(), async |cluster| -> Test {
+        fill(cluster).await?;
+        run(cluster, 0, "cluster rebalance pause").await?;
+        add_slow(cluster, "n4").await?;
+
+        run(cluster, 0, "cluster remove n3 --lose-data").await?;
+        destroy(cluster, 2)?;
+        cluster.node(1).kill();
         read_all(cluster, 0).await
     })
     .await;

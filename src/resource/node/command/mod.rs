@@ -85,7 +85,7 @@ pub enum NodeAction {
         /// Do not ask for confirmation, even if a group could not tolerate another failure afterwards
         #[arg(long)]
         yes: bool,
-        /// Remove the node immediately; objects whose only copy is on it are lost
+        /// Do not drain the node or verify the other copies; objects whose only copy is on it are lost
         #[arg(long, visible_alias = "allow-data-loss")]
         lose_data: bool,
         /// Continue an interrupted removal of a node that is no longer listed; NODE is the id that the removal printed

@@ -13,6 +13,7 @@ use crate::command::confirm::confirm;
 use crate::command::print::Stream::{Stderr, Stdout};
 use crate::command::progress::ReportThrottle;
 use crate::command::{CommandError, failed};
+use crate::resource::node::routes::removal_progress_path;
 use crate::resource::node::{RemoveNode, safety};
 
 /// Repeats `request` until the node is removed. Asks for confirmation if that costs a group its fault tolerance.
@@ -39,7 +40,7 @@ pub async fn run(client: &AdminClient, mut request: RemoveNode) -> Result<(), Co
     loop {
         match client.request("/v1/cluster/remove-node", &request).await? {
             DrainProgress::Removed { .. } => break,
-            DrainProgress::Leaving { id, .. } => break wait_until_released(client, id).await?,
+            DrainProgress::Leaving { id, .. } => break wait_until_released(client, id, request.lose_data).await?,
             progress => report_and_pause(&mut reporter, &progress).await,
         }
     }
@@ -79,9 +80,11 @@ fn running_leaver(status: &ClusterStatus, text: &str) -> Result<u64, CommandErro
     })
 }
 
-/// Waits until no group needs any delisted node. The handover test passes for an id that was never a member, so waiting
+/// Waits until no group needs any delisted node. The handover test passes for a node that left long ago, so waiting
 /// for `id` alone would let a mistyped id release the disk of a node that still votes.
 async fn finish(client: &AdminClient, id: u64, lose_data: bool) -> Result<(), CommandError> {
+    wait_until_released(client, id, lose_data).await?;
+
     let mut reporter = ReportThrottle::default();
     let status = loop {
         let status = client.status().await?;
@@ -89,12 +92,8 @@ async fn finish(client: &AdminClient, id: u64, lose_data: bool) -> Result<(), Co
         report_and_pause(&mut reporter, &DrainProgress::Leaving { id: voter, waits: Vec::new() }).await;
     };
 
-    if !lose_data {
-        wait_until_released(client, id).await?;
-    }
-
     let members: Vec<&str> = status.nodes.iter().map(|node| node.name.as_str()).collect();
-    Stdout.line(format!("the removal is complete, and these nodes remain: {}", members.join(", ")));
+    Stdout.line(format!("the removal of node {id} is complete, and these nodes remain: {}", members.join(", ")));
     Ok(())
 }
 
@@ -105,10 +104,10 @@ fn delisted_voter(status: &ClusterStatus) -> Option<u64> {
 }
 
 /// Waits until no group needs the delisted node `id` or its disk.
-async fn wait_until_released(client: &AdminClient, id: u64) -> Result<(), CommandError> {
+async fn wait_until_released(client: &AdminClient, id: u64, lose_data: bool) -> Result<(), CommandError> {
     let mut reporter = ReportThrottle::default();
     loop {
-        match client.get(&format!("/v1/cluster/drained?removed={id}")).await? {
+        match client.get(&removal_progress_path(id, lose_data)).await? {
             DrainProgress::Removed { .. } => return Ok(()),
             progress => report_and_pause(&mut reporter, &progress).await,
         }

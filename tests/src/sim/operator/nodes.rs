@@ -230,7 +230,7 @@ impl JobContext {
         loop {
             let progress = match listed {
                 true => node::remove(&self.admin, &id.to_string(), ACCEPTED).await,
-                false => node::removed(&self.admin, id.0).await,
+                false => node::removed(&self.admin, id.0, false).await,
             };
             match progress {
                 Ok(DrainProgress::Removed { .. }) => return true,
