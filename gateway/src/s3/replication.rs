@@ -18,8 +18,7 @@ use holdfast_wire::object::Object;
 use holdfast_wire::remote::RemoteBucket;
 use holdfast_wire::replication::{DeliveryState, ReplicationLink, ReplicationRefusal, SiteRole, VersionDelivery};
 use holdfast_wire::request::Refusal;
-use http::Extensions;
-use http::{StatusCode, header};
+use http::{Extensions, StatusCode, header};
 use quick_cache::sync::Cache;
 use s3s::dto::{
     DeleteBucketReplicationInput, DeleteBucketReplicationOutput, GetBucketReplicationInput, GetBucketReplicationOutput,

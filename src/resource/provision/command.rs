@@ -28,7 +28,7 @@ pub struct ProvisionCommand {
     /// Do not contact a cluster; instead, write FILE from the MinIO IAM export in DIR
     #[arg(long, value_name = "DIR")]
     from_minio: Option<PathBuf>,
-    /// MinIO's root user (MINIO_ROOT_USER), whose access keys get all S3 permissions; without it, they are left out
+    /// MinIO's root user, whose access keys get all S3 permissions instead of being left out [env: MINIO_ROOT_USER]
     #[arg(long, value_name = "NAME", requires = "from_minio")]
     minio_root_user: Option<String>,
     /// Check the file and list what would change, without changing anything
@@ -48,7 +48,8 @@ impl Run for ProvisionCommand {
     fn run(self, _: &Program) -> CommandResult {
         let Self { file, from_minio, minio_root_user, dry_run, allow_pending, wait, api } = self;
         if let Some(export) = from_minio {
-            return minio::convert::run(&export, minio_root_user, &file);
+            let root_user = minio_root_user.or_else(|| crate::host::variable("MINIO_ROOT_USER"));
+            return minio::convert::run(&export, root_user, &file);
         }
         let path = match (dry_run, allow_pending || wait) {
             (true, _) => DRY_RUN,
