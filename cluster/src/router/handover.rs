@@ -60,7 +60,13 @@ impl Router {
     /// membership without the node, even if blobs are missing.
     pub async fn pending_departures(&self, node: NodeId) -> Vec<(GroupId, Result<Handover, CallError>)> {
         let has_left = |handover: &Handover| handover.pending.as_ref().is_none_or(|pending| !pending.member);
-        self.test_all(&|group| HandoverRequest::new(group, node, false, Evidence::Queues), has_left).await
+        let mut results =
+            self.test_all(&|group| HandoverRequest::new(group, node, false, Evidence::Queues), has_left).await;
+
+        // Objects that cannot be copied do not hold up a departure.
+        let pending = results.iter_mut().filter_map(|(_, result)| result.as_mut().ok()?.pending.as_mut());
+        pending.for_each(|pending| pending.objects.clear());
+        results
     }
 
     async fn test_all(

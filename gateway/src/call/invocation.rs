@@ -15,6 +15,10 @@ use super::{Call, SignedHead};
 use crate::guard::version_2;
 
 const INVOCATION_ID: &str = "amz-sdk-invocation-id";
+/// Counts an SDK's attempts, as in `attempt=1; max=3`.
+const SDK_REQUEST: &str = "amz-sdk-request";
+/// A proxy may repeat an SDK's first attempt. A body up to this size is worth receiving to find that out.
+const REPEATED_FIRST_ATTEMPT_BYTES: i64 = 16 << 20;
 /// The idempotency token of RenameObject. An application may reuse it in another invocation.
 const CLIENT_TOKEN: &str = "x-amz-client-token";
 /// Marks the user agent of the AWS SDK for C++. A forked process inherits its generator of invocation IDs, so
@@ -63,6 +67,17 @@ impl Invocation {
     /// The [`request_id`](Self::request_id) of the request with these extensions.
     pub fn request_id_in(extensions: &Extensions) -> Option<RequestId> {
         Self::of(Call::of(extensions)?).map(Self::request_id)
+    }
+
+    /// Whether an upload of `length` bytes may repeat one that was applied. Only its body identifies it, so it must
+    /// reach its shard even if a new upload would be refused.
+    pub fn may_repeat_upload(extensions: &Extensions, length: Option<i64>) -> bool {
+        let Some(call) = Call::of(extensions) else { return false };
+        let header = |name: &str| call.head.headers.get(name).and_then(|value| value.to_str().ok());
+
+        let is_first = header(SDK_REQUEST).is_some_and(|fields| fields.split(';').any(|it| it.trim() == "attempt=1"));
+        let is_large = length.is_none_or(|length| length > REPEATED_FIRST_ATTEMPT_BYTES);
+        header(INVOCATION_ID).is_some() && !(is_first && is_large)
     }
 
     fn new(operation: Operation, head: &SignedHead, facts: [&str; 4]) -> Option<Self> {

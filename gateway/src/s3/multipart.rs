@@ -11,6 +11,7 @@ use holdfast_gateway_protocol::error::{not_implemented, of_route};
 use holdfast_gateway_store::local::unexpected;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::{ObjectKey, UploadId};
+use holdfast_wire::migration::STAGING;
 use holdfast_wire::object::{ChecksumAlgorithm, ChecksumKind, Upload};
 use holdfast_wire::request::{ListUploads, NotRead, Write, WriteOutcome};
 use s3s::dto::{
@@ -184,8 +185,15 @@ pub async fn upload_part(
     let input = &mut req.input;
     let claim = ChecksumClaim::new(input.content_md5.as_deref(), &claimed_checksums!(input), &req.headers)?;
     let bucket = s3.bucket(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
-    s3.check_site_role(&bucket, &req.extensions).await?;
-    let upload = s3.stores.local.open_upload(&bucket, &key, id).await?;
+
+    let upload = s3.stores.local.open_upload(&bucket, &key, id).await;
+    // A standby's shard accepts parts for the uploads in which replication stages objects.
+    let is_of_client = upload.as_ref().is_ok_and(|upload| upload.owner != STAGING);
+    if !(is_of_client && Invocation::may_repeat_upload(&req.extensions, input.content_length)) {
+        s3.check_site_role(&bucket).await?;
+    }
+
+    let upload = upload?;
     let claim = claim_of_part(claim, &upload)?;
     let call = Call::of(&req.extensions).map(Arc::as_ref);
     let intake = client_body(call, input.body.take(), input.content_length, claim)?;

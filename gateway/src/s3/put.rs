@@ -18,7 +18,7 @@ use super::lifecycle::ExpiryInputs;
 use super::request::{key, modes, raw_attributes, requester};
 use super::{S3Service, condition};
 use crate::auth::key_use::key_user;
-use crate::call::Call;
+use crate::call::{Call, Invocation};
 
 /// A request extension: the content length is only an upper limit.
 #[derive(Clone, Copy)]
@@ -35,7 +35,9 @@ pub async fn object(s3: &S3Service, req: &mut S3Request<PutObjectInput>) -> S3Re
     let wanted = s3.wanted(&new_object!(input, key), &req.extensions)?;
     let condition = condition::of_write(input.if_match.as_ref(), input.if_none_match.as_ref());
     let bucket = s3.bucket(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
-    s3.check_site_role(&bucket, &req.extensions).await?;
+    if !Invocation::may_repeat_upload(&req.extensions, input.content_length) {
+        s3.check_site_role(&bucket).await?;
+    }
     let said = acl_request!(object input);
     let (owner, acl) = s3.new_owner(&bucket, requester(&req.extensions).as_deref(), &said).await?;
     attributes.acl = acl;

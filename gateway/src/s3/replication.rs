@@ -18,7 +18,7 @@ use holdfast_wire::object::Object;
 use holdfast_wire::remote::RemoteBucket;
 use holdfast_wire::replication::{DeliveryState, ReplicationLink, ReplicationRefusal, SiteRole, VersionDelivery};
 use holdfast_wire::request::Refusal;
-use http::{Extensions, StatusCode, header};
+use http::{StatusCode, header};
 use quick_cache::sync::Cache;
 use s3s::dto::{
     DeleteBucketReplicationInput, DeleteBucketReplicationOutput, GetBucketReplicationInput, GetBucketReplicationOutput,
@@ -29,7 +29,6 @@ use tokio::time::{Instant, timeout};
 
 use super::unconfigured::MissingConfiguration;
 use super::{ResponseDocument, ResponseStatus, S3Service};
-use crate::call::Invocation;
 
 /// How long a request to an object waits for the current record of its bucket.
 const REFRESH_TIMEOUT: Duration = Duration::from_millis(250);
@@ -171,17 +170,13 @@ impl S3Service {
 
     /// Rejects a write to a standby or a fenced bucket before its body is uploaded. The cached record may predate a
     /// promotion, so the shard decides unless the root group confirms the role.
-    ///
-    /// It also decides on a request that may be a retry. Its first attempt may have been applied before the role changed,
-    /// and only its body identifies it.
-    pub(super) async fn check_site_role(&self, bucket: &Bucket, extensions: &Extensions) -> S3Result<()> {
+    pub(super) async fn check_site_role(&self, bucket: &Bucket) -> S3Result<()> {
         let refusal = |bucket: &Bucket| match SiteRole::of(bucket)? {
             SiteRole::Standby => Some(Refusal::Standby),
             SiteRole::Fenced => Some(Refusal::Fenced),
             SiteRole::Source | SiteRole::Suspended | SiteRole::Primary | SiteRole::Demoting => None,
         };
         if refusal(bucket).is_some()
-            && Invocation::request_id_in(extensions).is_none()
             && let Some(confirmed) = self.refreshed(bucket).await.as_deref().and_then(refusal)
         {
             return Err(of_route(RouteError::Refused(confirmed)));

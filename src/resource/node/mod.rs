@@ -122,7 +122,9 @@ pub async fn remove(cluster: &Cluster, node: &str, accepted: RemovalOptions) -> 
     let id = node.id;
     let remove = || cluster.place(PlacementChange::Remove(NodeId(id)), accepted.shared_zones);
     if accepted.lose_data {
-        return remove().await.map(|()| DrainProgress::Leaving { id, waits: Vec::new() });
+        remove().await?;
+        let waits = drain::describe(&status, cluster.router.pending_departures(NodeId(id)).await);
+        return Ok(if waits.is_empty() { DrainProgress::Removed { id } } else { DrainProgress::Leaving { id, waits } });
     }
     let start_drain = || cluster.place(PlacementChange::Drain(vec![NodeId(id)]), accepted.shared_zones);
     // A drain gets its votes back if its target stays down. The planner waits out every obstacle, but only the operator

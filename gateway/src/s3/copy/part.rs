@@ -7,6 +7,7 @@ use holdfast_gateway_store::local::unexpected;
 use holdfast_gateway_store::{BYTES_MAX, ByteRange, ObjectHead};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::ObjectKey;
+use holdfast_wire::migration::STAGING;
 use holdfast_wire::object::{ChecksumAlgorithm, ChecksumKind, Object};
 use holdfast_wire::request::{CopyPart, Refusal, Write, WriteOutcome};
 use s3s::dto::{CopyPartResult, UploadPartCopyInput, UploadPartCopyOutput};
@@ -74,6 +75,9 @@ pub async fn object(
     let copying = async {
         let from = CopySource::open(s3, &name, expected_owner, modes, source_customer.as_ref(), reader).await?;
         let upload = s3.stores.local.open_upload(&bucket, &key, id).await?;
+        if upload.owner == STAGING {
+            return Err(s3_error!(NoSuchUpload));
+        }
         let algorithm = upload.checksum.map_or(DEFAULT, |(algorithm, _)| algorithm);
         for _ in 0..ATTEMPTS {
             let head = from.head(&source_condition).await?;

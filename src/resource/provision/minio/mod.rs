@@ -27,6 +27,8 @@ use crate::text::secret;
 pub const ROOT: &str = "minio-root";
 /// The name of [`no_owner_access`].
 pub const NO_OWNER_ACCESS: &str = "minio-no-owner-access";
+/// The claims of an access key that does not come from an identity provider or a directory.
+const USUAL_CLAIMS: [&str; 6] = ["accessKey", "exp", "parent", "sa-policy", "sessionPolicy", "sessionPolicy-extracted"];
 /// The characters that are percent-encoded in the name of a secret's file.
 const IN_FILE_NAME: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'@').remove(b'+');
 
@@ -251,14 +253,14 @@ impl Export {
             true if identity::principal_name(parent).is_ok() => parent.clone(),
             true => return moved.problems.push(format!("{about} is left out: its user is left out")),
             false if let Some(user) = in_directory => user.clone(),
-            false if self.root_user.as_ref() == Some(parent) => {
+            false if self.is_of_root(account) => {
                 let root = moved.add_root(self);
                 moved.notes.push(format!("{about} goes to the user {root}, which has all S3 permissions"));
                 root
             }
             false => {
                 let why = match self.root_user {
-                    Some(_) => "its user is not in the export, and is not the root user that you named",
+                    Some(_) => "its user is not in the export, and is not MinIO's root user",
                     None => {
                         "its user is not in the export. If that is MinIO's root user, name it with --minio-root-user"
                     }
@@ -288,6 +290,16 @@ impl Export {
         let expires = account.expiration.clone().filter(|at| !at.starts_with("1970-") && !at.starts_with("0001-"));
         let (enabled, policy) = ((!enabled).then_some(false), policy.map(Value::String));
         moved.add_key(secrets, KeyEntry { enabled, expires, policy, ..key_entry(&user, id) }, &account.secret_key);
+    }
+
+    /// Whether the key is of the root user that the operator has named, and nothing in the export contradicts that.
+    fn is_of_root(&self, account: &Account) -> bool {
+        let parent = &account.parent;
+        let is_local = account.claims.iter().flatten().all(|(name, _)| USUAL_CLAIMS.contains(&name.as_str()));
+        let is_member = self.groups.values().any(|group| group.members.iter().flatten().any(|member| member == parent));
+        let is_ordinary = is_member || self.of_users.contains_key(parent);
+
+        self.root_user.as_ref() == Some(parent) && is_local && !is_ordinary
     }
 }
 
