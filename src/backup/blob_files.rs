@@ -12,7 +12,7 @@ use holdfast_wire::id::BlobId;
 use super::blob_set::{ListedBlob, Window};
 use super::store::BackupStore;
 use super::trailer::{CheckedFile, TRAILER};
-use super::{BackupError, manifest};
+use super::{BackupError, manifest, names};
 
 const SPARES: &str = "spare/";
 const MARKS: &str = "damaged/";
@@ -33,12 +33,13 @@ pub struct BlobFile {
 
 impl BlobFiles {
     pub async fn load(store: &dyn BackupStore) -> Result<Self, BackupError> {
-        let marks = store.list(MARKS).await?;
+        let mut marks = store.list(MARKS).await?;
+        marks.retain(|(_, size)| *size == 0);
         let marked = marks.iter().filter_map(|(path, _)| path.strip_prefix(MARKS)).map(str::to_owned).collect();
 
         let mut spares: BTreeMap<BlobId, BTreeMap<String, u64>> = BTreeMap::new();
         for (path, size) in store.list(SPARES).await? {
-            if let Some(blob) = path.split('/').nth(1).and_then(|id| id.parse().ok()) {
+            if let Some(blob) = names::spare_at(&path) {
                 spares.entry(blob).or_default().insert(path, size);
             }
         }
@@ -88,15 +89,22 @@ pub async fn open(store: &dyn BackupStore, blob: BlobId) -> Result<CheckedFile, 
     }
 
     for (spare, _) in BTreeSet::from_iter(store.list(&format!("{SPARES}{blob}/")).await?) {
-        if let Some(file) = CheckedFile::find(store, &spare).await? {
+        if names::spare_at(&spare).is_some()
+            && let Some(file) = CheckedFile::find(store, &spare).await?
+        {
             return Ok(file);
         }
     }
     Err(BackupError::Damaged { name: usual })
 }
 
+/// Replaces no file, because another location may have the name of the directory of marks.
 pub async fn mark_damaged(store: &dyn BackupStore, path: &str) -> Result<(), BackupError> {
-    Ok(store.put(&format!("{MARKS}{path}"), Bytes::new()).await?)
+    let mark = format!("{MARKS}{path}");
+    if store.modified_ms(&mark).await?.is_none() {
+        store.put(&mark, Bytes::new()).await?;
+    }
+    Ok(())
 }
 
 pub async fn clear_mark(store: &dyn BackupStore, path: &str) -> Result<(), BackupError> {

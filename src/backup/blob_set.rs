@@ -16,10 +16,10 @@ use holdfast_wire::id::BlobId;
 use holdfast_wire::seam::Seams;
 use indicatif::ProgressBar;
 
-use super::BackupError;
 use super::chunk::RowsFile;
 use super::store::BackupStore;
 use super::trailer::{self, CheckedFile};
+use super::{BackupError, names};
 use crate::command::print::Stream::Stderr;
 
 /// The most blobs in a window. Up to twice as many are in memory, at 32 bytes each.
@@ -230,7 +230,13 @@ async fn remove_all(
 ) -> Result<(), BackupError> {
     let mut pages = store.pages(directory);
     while let Some(page) = pages.try_next().await? {
-        let removing = page.iter().filter(|(path, _)| chosen(path)).map(|(path, _)| store.remove(path));
+        let files = page.iter().filter(|(path, _)| names::is_scratch(path) && chosen(path));
+        let removing = files.map(|(path, size)| async move {
+            if trailer::is_present(store, path, *size).await? == Some(true) {
+                store.remove(path).await?;
+            }
+            Ok::<_, BackupError>(())
+        });
         futures::stream::iter(removing).buffer_unordered(PARALLEL).try_collect::<()>().await?;
     }
     Ok(())

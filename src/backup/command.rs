@@ -224,6 +224,10 @@ async fn remove(location: BackupLocation, choice: BackupSelection, output: Outpu
         for name in &removed.unfinished {
             text += &format!("kept {name}: it is still running or was interrupted\n");
         }
+        if removed.unrecognized > 0 {
+            let count = removed.unrecognized;
+            text += &format!("kept {count} files that are named like blobs, but may not be Holdfast's\n");
+        }
         if removed.deferred {
             text += "other commands kept changing the location, so the next prune deletes the rest\n";
         }

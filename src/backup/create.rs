@@ -4,19 +4,15 @@
 //! snapshot or is sent it again. Each snapshot is consistent and contains every write that was acknowledged before the
 //! backup began. The referenced blobs that the store lacks are then copied, while garbage collection is suspended.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::StreamExt;
-use holdfast_replica::index::transplant;
-use holdfast_replica::index::transplant::Ranges;
-use holdfast_wire::id::GroupId;
 use holdfast_wire::seam::Seams;
 use indicatif::ProgressBar;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 
-use super::blob_set::{BlobSet, ListedBlob};
+use super::blob_set::BlobSet;
 use super::chunk::ChunkDecoder;
 use super::copy::copy_blobs;
 use super::draft::BackupDraft;
@@ -25,6 +21,7 @@ use super::missing::{self, MissingObject};
 use super::origin::BackupOrigin;
 use super::routes::HoldRequest;
 use super::store::BackupStore;
+use super::summary::{self, GroupSummary};
 use super::trailer::TrailerHasher;
 use super::{BackupError, hold};
 use crate::admin::client::{AdminClient, ClientError};
@@ -54,6 +51,7 @@ pub async fn create(
     store: &dyn BackupStore,
     seams: &Seams,
 ) -> Result<CreatedBackup, BackupError> {
+    store.check_overlap().await?;
     manifest::check(store, true).await?;
     let path = format!("/v1/backup/hold?id={}", seams.random.next_u128() as u64);
     let hold = async |seconds| client.post(&path, &HoldRequest { seconds }).await.map_err(BackupError::from);
@@ -134,27 +132,18 @@ async fn cut_all(
 ) -> Result<(Vec<ManifestGroup>, u8), BackupError> {
     // Root is group 0.
     ids.sort_unstable_by_key(|id| (*id == 0, *id));
-    let (mut groups, mut format) = (Vec::new(), 1);
-    let (mut held_ranges, mut given) = (BTreeMap::new(), Vec::new());
+    let mut summaries = Vec::new();
     let bar = progress::counter("rows");
     for id in ids {
-        let GroupSnapshot { group, format: needed, ranges } =
-            anew(|attempt| cut(origin, store, name, id, attempt, wanted, &bar)).await?;
-        match ranges {
-            Some(Ranges::Held(range)) => drop(held_ranges.insert(GroupId(id), range)),
-            Some(Ranges::Given(map)) => given = map,
-            None => {}
-        }
-        groups.push(group);
-        format = needed.max(format);
+        summaries.push(anew(|attempt| cut(origin, store, name, id, attempt, wanted, &bar)).await?);
     }
     bar.finish_and_clear();
-    let copied = |shard: &GroupId| groups.iter().any(|group| group.id == shard.0);
-    let fits = |shard: &GroupId, range| held_ranges.get(shard).is_none_or(|held| held == range);
-    if !given.iter().all(|(shard, range)| copied(shard) && fits(shard, range)) {
+
+    if summary::mismatched_shard(&summaries).is_some() {
         return Err(BackupError::Split);
     }
-    Ok((groups, format))
+    let format = summaries.iter().map(|summary| summary.format).fold(1, u8::max);
+    Ok((summaries.into_iter().map(|summary| summary.group).collect(), format))
 }
 
 /// Retries a copy from the start if its stream is interrupted. The node may have died, and other replicas have the
@@ -169,15 +158,6 @@ async fn anew<T, F: Future<Output = Result<T, BackupError>>>(copy: impl Fn(usize
     copy(ATTEMPTS - 1).await
 }
 
-/// A summary of a group's copied rows.
-struct GroupSnapshot {
-    group: ManifestGroup,
-    /// The format version that the rows require.
-    format: u8,
-    /// The hash ranges that the rows record.
-    ranges: Option<Ranges>,
-}
-
 /// Copies a group's rows, and adds the blobs that they reference to `wanted`.
 async fn cut(
     origin: &impl BackupOrigin,
@@ -187,32 +167,26 @@ async fn cut(
     attempt: usize,
     wanted: &Mutex<BlobSet<'_>>,
     bar: &ProgressBar,
-) -> Result<GroupSnapshot, BackupError> {
+) -> Result<GroupSummary, BackupError> {
     let (index, mut stream) = origin.rows(id, attempt).await?;
     let mut writer = store.create(&manifest::group_path(name, id)).await?;
     let (mut trailer, mut chunks) = (TrailerHasher::default(), ChunkDecoder::default());
-    let (mut format, mut ranges, mut blobs, mut blob_bytes) = (1, None, 0, 0);
+    let mut summary = GroupSummary::new(id, index);
     let rows = |source| BackupError::Rows { group: id, source };
     while let Some(bytes) = stream.next().await.transpose()? {
         bar.inc(bytes.len() as u64);
         trailer.update(&bytes);
         chunks.push(&bytes);
         while let Some(chunk) = chunks.next().map_err(rows)? {
-            let listed = ListedBlob::all(id, transplant::blobs(&chunk).map_err(rows)?);
-            blobs += listed.len() as u64;
-            blob_bytes += listed.iter().map(|blob| blob.len).sum::<u64>();
+            let listed = summary.add(&chunk).map_err(rows)?;
             wanted.lock().await.extend(listed).await?;
-            format = transplant::format(&chunk).map_err(rows)?.unwrap_or(format);
-            ranges = transplant::ranges(&chunk).map_err(rows)?.or(ranges);
         }
         writer.write(bytes).await?;
     }
     chunks.end().map_err(rows)?;
-    let rows_bytes = trailer.len();
     writer.write(trailer.trailer()).await?;
     writer.finish().await?;
-    let group = ManifestGroup { id, index, rows_bytes, blobs, blob_bytes };
-    Ok(GroupSnapshot { group, format, ranges })
+    Ok(summary)
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! Stores backups in a directory. Each file is written under a temporary name, synced and renamed.
 
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -12,6 +13,7 @@ use holdfast_replica::file::{DirEntry, File, Files, Lane, OpenMode};
 use holdfast_wire::seam::{Random, Seams};
 
 use super::store::{BackupStore, BackupStoreError, BackupWriter};
+use super::{names, overlap};
 
 /// The size of one read, in bytes.
 const READ: usize = 1 << 20;
@@ -61,6 +63,17 @@ impl DirectoryStore {
     }
 }
 
+/// Opens a file so that reads reach the device. Cached pages would hide its damage from a verification or a prune.
+fn open_uncached(files: &dyn Files, path: &Path) -> io::Result<Arc<dyn File>> {
+    let file = files.open(path, OpenMode::Read)?;
+    // Only clean pages can be evicted, and the location may just have been copied here. Read-only media refuse the sync.
+    if let Err(error) = file.sync_data() {
+        tracing::debug!(path = %path.display(), %error, "failed to sync a file before reading it");
+    }
+    file.forget_cached()?;
+    Ok(file)
+}
+
 fn failed(path: &Path) -> impl Fn(io::Error) -> BackupStoreError + use<> {
     let path = path.to_owned();
     move |source| BackupStoreError::File { path: path.clone(), source }
@@ -70,6 +83,12 @@ fn failed(path: &Path) -> impl Fn(io::Error) -> BackupStoreError + use<> {
 impl BackupStore for DirectoryStore {
     fn url(&self) -> &str {
         &self.url
+    }
+
+    async fn check_overlap(&self) -> Result<(), BackupStoreError> {
+        let files = self.files.clone();
+        let root = self.root.clone();
+        self.lane.run(move || overlap::check(&*files, &root)).await
     }
 
     /// Each directory is a page.
@@ -90,11 +109,11 @@ impl BackupStore for DirectoryStore {
 
     async fn remove_abandoned_writes(&self, before_ms: u64) -> Result<(), BackupStoreError> {
         // The root may also have directories that are not ours, such as `lost+found`.
-        for directory in ["backups/", "blobs/", "damaged/", "deleting/", "scratch/", "spare/"] {
+        for directory in names::DIRECTORIES {
             let mut pages = self.walk(directory);
             while let Some(page) = pages.try_next().await? {
                 for file in page {
-                    if file.name.ends_with(PART) && file.modified_ms < before_ms {
+                    if names::is_temporary(&file.name) && file.modified_ms < before_ms {
                         self.remove(&file.name).await?;
                     }
                 }
@@ -125,13 +144,36 @@ impl BackupStore for DirectoryStore {
         }
     }
 
+    async fn peek(&self, name: &str, range: Range<u64>) -> Result<Option<Vec<u8>>, BackupStoreError> {
+        // The top directories may be links to another disk.
+        let (top, rest) = name.split_once('/').unwrap_or(("", name));
+        let top = self.root.join(top);
+        let rest = rest.to_owned();
+        let files = self.files.clone();
+        let read = move || -> io::Result<Option<Vec<u8>>> {
+            let path = files.real_path(&top)?.join(rest);
+            if files.real_path(&path)? != path {
+                return Ok(None);
+            }
+
+            let mut bytes = vec![0; (range.end - range.start) as usize];
+            files.open(&path, OpenMode::Read)?.read_exact_at(&mut bytes, range.start)?;
+            Ok(Some(bytes))
+        };
+
+        match self.lane.run(read).await {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            bytes => bytes.map_err(failed(&self.root.join(name))),
+        }
+    }
+
     async fn read(
         &self,
         name: &str,
     ) -> Result<Option<BoxStream<'static, Result<Bytes, BackupStoreError>>>, BackupStoreError> {
         let path = self.root.join(name);
         let (files, of) = (self.files.clone(), path.clone());
-        let file = match self.lane.run(move || files.open(&of, OpenMode::Read)).await {
+        let file = match self.lane.run(move || open_uncached(&*files, &of)).await {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             file => file.map_err(failed(&path))?,
         };
@@ -229,8 +271,9 @@ mod tests {
     async fn the_temporary_file_of_a_killed_writer_is_no_obstacle_and_is_deleted_when_it_is_old() {
         let dir = tempfile::tempdir().unwrap();
         let open = || DirectoryStore::new(dir.path().to_str().unwrap(), Arc::new(RealFiles));
-        let _killed = open().create("blobs/ab/abcd").await.unwrap();
-        open().put("blobs/ab/abcd", Bytes::new()).await.unwrap();
+        let name = format!("blobs/ab/{}", "ab".repeat(16));
+        let _killed = open().create(&name).await.unwrap();
+        open().put(&name, Bytes::new()).await.unwrap();
 
         for (before_ms, files) in [(1, 2), (u64::MAX, 1)] {
             open().remove_abandoned_writes(before_ms).await.unwrap();

@@ -9,6 +9,7 @@ use time::macros::format_description;
 
 use super::BackupError;
 use super::manifest::{self, Manifest};
+use super::names::claimed_for;
 use super::store::BackupStore;
 
 /// The start of the name of the empty file with which a run claims its directory.
@@ -62,7 +63,7 @@ impl BackupDraft {
         for path in Manifest::paths(&self.name) {
             store.remove(&path).await?;
         }
-        for (path, _) in store.list(&manifest::directory(&self.name)).await? {
+        for path in own_files(store, &self.name).await? {
             if claimed_for(&path).is_none() {
                 store.remove(&path).await?;
             }
@@ -81,18 +82,18 @@ impl BackupDraft {
 /// Deletes the directory of a backup, whether it is finished, interrupted or still running.
 pub async fn delete(store: &dyn BackupStore, name: &str) -> Result<(), BackupError> {
     // The claim goes first, so that the backup cannot be committed after its manifest has been deleted.
-    let files = store.list(&manifest::directory(name)).await?;
-    let (claims, others): (Vec<_>, Vec<_>) =
-        files.into_iter().map(|(path, _)| path).partition(|path| claimed_for(path).is_some());
+    let files = own_files(store, name).await?;
+    let (claims, others): (Vec<_>, Vec<_>) = files.into_iter().partition(|path| claimed_for(path).is_some());
     for path in claims.into_iter().chain(Manifest::paths(name)).chain(others) {
         store.remove(&path).await?;
     }
     Ok(())
 }
 
-/// The ID of the cluster that is being backed up, if `path` is a claim.
-pub fn claimed_for(path: &str) -> Option<&str> {
-    Some(path.rsplit('/').next()?.strip_prefix(CLAIM)?.rsplit_once('-')?.0)
+/// The files in a backup's directory, except those that somebody else has put there.
+async fn own_files(store: &dyn BackupStore, name: &str) -> Result<Vec<String>, BackupError> {
+    let files = store.list(&manifest::directory(name)).await?;
+    Ok(files.into_iter().map(|(path, _)| path).filter(|path| manifest::backup_at(path).is_some()).collect())
 }
 
 /// Formats a time as a backup name, such as `2026-11-20T16-59-03Z`. Names sort by time.

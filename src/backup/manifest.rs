@@ -9,9 +9,9 @@ use holdfast_wire::seam::Clock;
 use serde::{Deserialize, Serialize};
 
 use super::store::BackupStore;
-use super::{BackupError, FORMAT, order};
+use super::{BackupError, FORMAT, listing, names, order};
 
-const MARKER: &str = "holdfast-backup";
+pub const MARKER: &str = "holdfast-backup";
 pub const BACKUPS: &str = "backups/";
 const LIST_ATTEMPTS: usize = 3;
 
@@ -96,9 +96,10 @@ pub fn directory(name: &str) -> String {
     format!("{BACKUPS}{name}/")
 }
 
-/// The backup in whose directory this path is, if any.
+/// The backup that may have a file with this path, if any.
 pub fn backup_at(path: &str) -> Option<&str> {
-    Some(path.strip_prefix(BACKUPS)?.split_once('/')?.0)
+    let (backup, file) = path.strip_prefix(BACKUPS)?.split_once('/')?;
+    names::is_backup_file(file).then_some(backup)
 }
 
 /// The backup whose manifest has this path, if any.
@@ -127,7 +128,7 @@ pub fn blob_at(path: &str) -> Option<BlobId> {
     (blob_path(&blob.to_string()) == path).then_some(blob)
 }
 
-async fn whole(store: &dyn BackupStore, name: &str) -> Result<Option<Vec<u8>>, BackupError> {
+pub async fn whole(store: &dyn BackupStore, name: &str) -> Result<Option<Vec<u8>>, BackupError> {
     let Some(stream) = store.read(name).await? else { return Ok(None) };
     let chunks: Vec<_> = stream.try_collect().await?;
     Ok(Some(chunks.concat()))
@@ -169,9 +170,12 @@ pub async fn list(store: &dyn BackupStore) -> Result<Vec<Manifest>, BackupError>
 
 async fn load_all(store: &dyn BackupStore) -> Result<Vec<Manifest>, BackupError> {
     let mut manifests = Vec::new();
-    for (path, _) in store.list("backups/").await? {
-        if let Some(name) = finished_at(&path) {
-            manifests.push(Manifest::load(store, name).await?);
+    let candidates = listing::candidates(store).await?;
+    for name in candidates.values().flatten().filter_map(|(path, _)| finished_at(path)) {
+        let manifest = Manifest::load(store, name).await;
+        let is_invalid = matches!(manifest, Err(BackupError::Manifest { .. }));
+        if !is_invalid || listing::is_backup(store, &candidates, name).await? {
+            manifests.push(manifest?);
         }
     }
     manifests.sort_by_key(|manifest| manifest.created_ms);

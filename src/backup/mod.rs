@@ -17,6 +17,9 @@
 //! Every file of rows and every blob ends with a trailer: the SHA-256 and length of its content, and an eight-byte
 //! magic number. A file that does not match its trailer is never restored.
 //!
+//! A location may also hold other people's files. A file is deleted only if it has one of the [`names`] above, and a
+//! trailer or the other files of its backup show that Holdfast wrote it.
+//!
 //! Commands take no lock. [`sweep`] and [`remove`](mod@remove) explain why they can overlap.
 
 mod blob_files;
@@ -28,17 +31,22 @@ mod create;
 mod directory;
 mod draft;
 mod hold;
+mod listing;
 mod manifest;
 mod missing;
+mod names;
 mod order;
 mod origin;
+mod overlap;
 mod reader;
 mod remove;
+mod restorable;
 mod restore;
 pub mod routes;
 mod s3;
 pub mod source;
 mod store;
+mod summary;
 mod sweep;
 #[cfg(test)]
 mod tests;
@@ -85,6 +93,8 @@ pub enum BackupError {
     OtherFormat(String),
     #[error("{name}: the file is missing, damaged or truncated")]
     Damaged { name: String },
+    #[error("the backup {name} is damaged: the file group-{group} is not the snapshot that its manifest describes")]
+    Mismatch { name: String, group: u32 },
     #[error("there is no backup {0:?} (`holdfast backup list` shows the backups)")]
     NoSuchBackup(String),
     #[error(

@@ -137,7 +137,7 @@ impl Location {
     }
 }
 
-fn summary(Manifest { name, cluster, created_ms, groups, .. }: Manifest) -> BackupSummary {
+pub fn summary(Manifest { name, cluster, created_ms, groups, .. }: Manifest) -> BackupSummary {
     let group = |ManifestGroup { id, index, rows_bytes, blobs, blob_bytes }| BackupGroup {
         id: GroupId(id),
         index,

@@ -9,10 +9,11 @@ use holdfast_wire::seam::Seams;
 use serde::{Deserialize, Serialize};
 
 use super::blob_set::BlobSet;
+use super::listing::{self, BackupListing};
 use super::manifest::{self, Manifest};
 use super::store::BackupStore;
 use super::sweep::BlobSweep;
-use super::{BackupError, draft, missing, order};
+use super::{BackupError, draft, missing, names, order};
 use crate::command::progress;
 
 /// The number of passes that other commands may interrupt before the blobs are left to the next prune.
@@ -42,12 +43,11 @@ pub struct RemovedBackups {
     pub last_holders: Vec<String>,
     /// The running or interrupted backups that stay.
     pub unfinished: Vec<String>,
+    /// The number of unreferenced files that are named like blobs, and stay because nothing shows that Holdfast wrote them.
+    pub unrecognized: u64,
     /// Whether some of the work is left to the next prune, because other commands kept changing the location.
     pub deferred: bool,
 }
-
-/// The paths and sizes of the files of each backup.
-type BackupListing = BTreeMap<String, BTreeMap<String, u64>>;
 
 /// Deletes the selected backups, and all blobs that are then unreferenced.
 pub async fn remove(
@@ -56,10 +56,11 @@ pub async fn remove(
     seams: &Seams,
 ) -> Result<RemovedBackups, BackupError> {
     manifest::check(store, false).await?;
+    store.check_overlap().await?;
     let mut removed = RemovedBackups { deferred: true, ..RemovedBackups::default() };
 
     if let BackupSelection::Named(names) = selection {
-        let listing = list(store).await?;
+        let listing = only_backups(store, &listing::candidates(store).await?).await?;
         if let Some(unknown) = names.iter().find(|name| !listing.contains_key(*name)) {
             return Err(BackupError::NoSuchBackup(unknown.clone()));
         }
@@ -94,7 +95,8 @@ async fn pass(
     referenced: &mut BlobSet<'_>,
     removed: &mut RemovedBackups,
 ) -> Result<(), BackupError> {
-    let mut listing = list(store).await?;
+    let mut candidates = listing::candidates(store).await?;
+    let mut listing = only_backups(store, &candidates).await?;
     let selected = match selection {
         BackupSelection::Named(names) => names.iter().filter(|name| !removed.backups.contains(name)).cloned().collect(),
         BackupSelection::AllBut(keep) => {
@@ -108,6 +110,7 @@ async fn pass(
             expired
         }
     };
+    candidates.retain(|name, _| !selected.contains(name));
     listing.retain(|name, _| !selected.contains(name));
 
     // Read the retained backups before deleting anything: damaged rows would make blobs look unreferenced.
@@ -117,25 +120,26 @@ async fn pass(
         removed.backups.push(name);
     }
 
-    let known = listing.into_values().flat_map(BTreeMap::into_keys).collect();
+    let known = candidates.into_values().flat_map(BTreeMap::into_keys).collect();
     BlobSweep { store, seams, known, removed }.run(referenced).await
 }
 
-async fn list(store: &dyn BackupStore) -> Result<BackupListing, BackupError> {
-    let mut listing = BackupListing::new();
-    for (path, size) in store.list(manifest::BACKUPS).await? {
-        if let Some(name) = manifest::backup_at(&path) {
-            listing.entry(name.to_owned()).or_default().insert(path.clone(), size);
+/// Drops the directories of other programs.
+async fn only_backups(store: &dyn BackupStore, candidates: &BackupListing) -> Result<BackupListing, BackupError> {
+    let mut backups = BackupListing::new();
+    for (name, files) in candidates {
+        if listing::is_backup(store, candidates, name).await? {
+            backups.insert(name.clone(), files.clone());
         }
     }
-    Ok(listing)
+    Ok(backups)
 }
 
 /// The unfinished backups that started before `keep` finished ones of their cluster. Those of earlier releases, and
 /// partly deleted ones, have no claim that tells their cluster.
 fn superseded(listing: &BackupListing, finished: &[Manifest], keep: usize, now_ms: u64) -> BTreeSet<String> {
     let is_superseded = |(name, files): &(&String, &BTreeMap<String, u64>)| {
-        let cluster = files.keys().find_map(|path| draft::claimed_for(path));
+        let cluster = files.keys().find_map(|path| names::claimed_for(path));
         let later = finished.iter().filter(|backup| {
             backup.name > **name && backup.created_ms <= now_ms && cluster.is_none_or(|id| id == backup.cluster)
         });

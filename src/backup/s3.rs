@@ -1,5 +1,7 @@
 //! Backups in a bucket of any S3 store, which is configured by `--endpoint` and the standard `AWS_*` variables.
 
+use std::ops::Range;
+
 use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use futures::stream::{self, BoxStream};
@@ -93,12 +95,22 @@ impl BackupStore for S3BackupStore {
         self.bucket().await.delete(&key).await.map_err(|error| failed(&self.name, &key, error))
     }
 
+    async fn peek(&self, name: &str, range: Range<u64>) -> Result<Option<Vec<u8>>, BackupStoreError> {
+        let key = self.key(name);
+        let body =
+            self.bucket().await.read(&key, Some(range)).await.map_err(|error| failed(&self.name, &key, error))?;
+        let Some(body) = body else { return Ok(None) };
+
+        let chunks: Vec<Bytes> = body.try_collect().await.map_err(|error| failed(&self.name, &key, error))?;
+        Ok(Some(chunks.concat()))
+    }
+
     async fn read(
         &self,
         name: &str,
     ) -> Result<Option<BoxStream<'static, Result<Bytes, BackupStoreError>>>, BackupStoreError> {
         let (bucket, key) = (self.name.clone(), self.key(name));
-        let bytes = self.bucket().await.read(&key).await.map_err(|error| failed(&bucket, &key, error))?;
+        let bytes = self.bucket().await.read(&key, None).await.map_err(|error| failed(&bucket, &key, error))?;
         Ok(bytes.map(|bytes| bytes.map_err(move |error| failed(&bucket, &key, error)).boxed()))
     }
 }

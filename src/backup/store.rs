@@ -1,6 +1,7 @@
 //! Backup storage: named, immutable files in a directory or an S3 bucket.
 
 use std::io;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -32,6 +33,9 @@ pub enum BackupStoreError {
     /// S3 credentials are missing.
     #[error(transparent)]
     NoKeys(#[from] MissingCredentials),
+    /// The location would share a directory with a node or with another location.
+    #[error("{} belongs to {owner}; give the backups a directory of their own", path.display())]
+    Overlap { path: PathBuf, owner: &'static str },
     /// The URL does not name a bucket.
     #[error("{0:?}: expected a directory or s3://BUCKET/PREFIX")]
     Url(String),
@@ -42,6 +46,10 @@ pub enum BackupStoreError {
 pub trait BackupStore: Send + Sync {
     /// The location as the user specified it.
     fn url(&self) -> &str;
+    /// Fails if a node or another location manages any of the directories that this one uses.
+    async fn check_overlap(&self) -> Result<(), BackupStoreError> {
+        Ok(())
+    }
     /// Lists the names and lengths of all files under a directory, whose name must end with `/`. They come in pages,
     /// and in no particular order.
     fn pages(&self, directory: &str) -> BoxStream<'_, Result<Vec<(String, u64)>, BackupStoreError>>;
@@ -65,7 +73,9 @@ pub trait BackupStore: Send + Sync {
     }
     /// Deletes a file. Succeeds if the file does not exist.
     async fn remove(&self, name: &str) -> Result<(), BackupStoreError>;
-    /// Reads a file; `None` if it does not exist.
+    /// Reads a few bytes of a file; `None` if it does not exist, or if a symbolic link leads to it.
+    async fn peek(&self, name: &str, range: Range<u64>) -> Result<Option<Vec<u8>>, BackupStoreError>;
+    /// Reads a file as it is stored, not as this machine has cached it; `None` if it does not exist.
     async fn read(
         &self,
         name: &str,

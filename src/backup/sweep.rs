@@ -21,7 +21,7 @@ use super::blob_files::{self, BlobFiles};
 use super::blob_set::BlobSet;
 use super::remove::RemovedBackups;
 use super::store::BackupStore;
-use super::{BackupError, manifest, trailer};
+use super::{BackupError, manifest, names, trailer};
 use crate::command::print::Stream::Stderr;
 use crate::command::progress;
 
@@ -30,14 +30,17 @@ const ANNOUNCEMENTS: &str = "deleting/";
 const BATCH: usize = if cfg!(test) { 2 } else { 1000 };
 /// The number of files that are deleted concurrently.
 const PARALLEL: usize = 8;
+/// The most unrecognized files that a pass names.
+const NAMED_MAX: u64 = 20;
 /// Releases up to 0.2.0 announce no files. They keep this one while they delete, and leave it if they are killed.
 const OLD_MARKER: &str = "removing";
+const OLD_MARKER_CONTENT: &[u8] = b"old backups are being removed\n";
 pub const OLD_MARKER_HOURS: u64 = 3;
 
 /// The files that a sweep may delete at any later time.
 pub async fn announced(store: &dyn BackupStore) -> Result<BTreeSet<String>, BackupError> {
     let mut files = BTreeSet::new();
-    for (path, _) in store.list(ANNOUNCEMENTS).await? {
+    for (path, _) in store.list(ANNOUNCEMENTS).await?.into_iter().filter(|(path, _)| names::is_announcement(path)) {
         match trailer::load::<Vec<String>>(store, path).await {
             Ok(batch) => files.extend(batch.unwrap_or_default()),
             Err(error @ BackupError::Damaged { .. }) => {
@@ -55,7 +58,11 @@ pub async fn check_old_marker(store: &dyn BackupStore, now_ms: u64) -> Result<()
     if written_ms.abs_diff(now_ms) < OLD_MARKER_HOURS * 3_600_000 {
         return Err(BackupError::Removing(store.url().to_owned()));
     }
-    Ok(store.remove(OLD_MARKER).await?)
+
+    if manifest::whole(store, OLD_MARKER).await?.as_deref() == Some(OLD_MARKER_CONTENT) {
+        store.remove(OLD_MARKER).await?;
+    }
+    Ok(())
 }
 
 /// One pass over all blobs.
@@ -76,6 +83,7 @@ impl BlobSweep<'_> {
         let files = BlobFiles::load(self.store).await?;
         let bar = progress::counter("removing");
         let mut orphans = Vec::new();
+        self.removed.unrecognized = 0;
 
         while let Some(window) = referenced.next_window().await? {
             let spares = files.spares.iter().filter(|(blob, _)| window.rules_out(**blob));
@@ -83,7 +91,7 @@ impl BlobSweep<'_> {
 
             let mut pages = self.store.pages(&window.directory);
             while let Some(mut page) = pages.try_next().await? {
-                page.retain(|(path, _)| manifest::blob_at(path).is_none_or(|blob| window.rules_out(blob)));
+                page.retain(|(path, _)| manifest::blob_at(path).is_some_and(|blob| window.rules_out(blob)));
                 orphans.extend(page);
                 while orphans.len() >= BATCH {
                     self.delete(&orphans.split_off(orphans.len() - BATCH), &files).await?;
@@ -99,7 +107,39 @@ impl BlobSweep<'_> {
         Ok(())
     }
 
+    /// The files that Holdfast wrote. The name is no proof, because other programs store files by their MD5 in the same
+    /// way. A marked file may have lost its trailer, but a backup has referenced it.
+    async fn own_files(&mut self, batch: &[(String, u64)], files: &BlobFiles) -> Vec<(String, u64)> {
+        let store = self.store;
+        let checks = batch.iter().map(|(path, size)| trailer::is_present(store, path, *size));
+        let results: Vec<_> = futures::stream::iter(checks).buffered(PARALLEL).collect().await;
+
+        let mut own = Vec::new();
+        for ((path, size), has_trailer) in batch.iter().zip(results) {
+            match has_trailer {
+                Ok(None) => {}
+                Ok(Some(true)) => own.push((path.clone(), *size)),
+                _ if files.is_marked(path) => own.push((path.clone(), *size)),
+                Ok(Some(false)) => self.keep(path, "it is truncated or belongs to another program"),
+                Err(error) => self.keep(path, &format!("it cannot be read: {error}")),
+            }
+        }
+        own
+    }
+
+    fn keep(&mut self, path: &str, reason: &str) {
+        self.removed.unrecognized += 1;
+        if self.removed.unrecognized <= NAMED_MAX {
+            Stderr.line(format!("warning: no backup needs {path}, but it is kept because {reason}"));
+        }
+    }
+
     async fn delete(&mut self, batch: &[(String, u64)], files: &BlobFiles) -> Result<(), BackupError> {
+        let batch = self.own_files(batch, files).await;
+        if batch.is_empty() {
+            return Ok(());
+        }
+
         let store = self.store;
         let announcement = format!("{ANNOUNCEMENTS}{:032x}", self.seams.random.next_u128());
         let paths: Vec<&String> = batch.iter().map(|(path, _)| path).collect();

@@ -101,6 +101,13 @@ impl CheckedFile {
     }
 }
 
+/// Whether a file of this size ends with a trailer, which shows that Holdfast wrote it; `None` if there is no such file.
+pub async fn is_present(store: &dyn BackupStore, name: &str, size: u64) -> Result<Option<bool>, BackupError> {
+    let Some(len) = size.checked_sub(TRAILER) else { return Ok(Some(false)) };
+    let end = [len.to_le_bytes(), *MARK].concat();
+    Ok(store.peek(name, len..size).await?.map(|trailer| trailer.ends_with(&end)))
+}
+
 /// Writes `content` and its trailer.
 pub async fn write(store: &dyn BackupStore, name: &str, mut content: Vec<u8>) -> Result<(), BackupError> {
     let mut trailer = TrailerHasher::default();

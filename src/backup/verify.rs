@@ -7,12 +7,12 @@ use holdfast_wire::id::BlobId;
 use holdfast_wire::seam::Seams;
 use serde::{Deserialize, Serialize};
 
-use super::BackupError;
 use super::blob_files::{self, BlobFiles};
 use super::blob_set::{BlobSet, ListedBlob, Window};
 use super::manifest::{self, Manifest};
 use super::missing::{self, MISSING_MAX, MissingCause, MissingObject};
 use super::store::{BackupStore, BackupStoreError};
+use super::{BackupError, restorable};
 use crate::command::print::Stream::Stderr;
 use crate::command::progress::{self, ReportThrottle};
 
@@ -61,11 +61,7 @@ async fn check(
     blobs: &mut BlobSet<'_>,
 ) -> Result<VerifiedBackup, BackupError> {
     blobs.allow_read_only();
-    let bar = progress::bar("rows", backup.groups.iter().map(|group| group.rows_bytes).sum());
-    for group in &backup.groups {
-        blobs.extend_from_rows(&backup.name, group.id, &bar).await?;
-    }
-    bar.finish_and_clear();
+    restorable::check(store, backup, blobs).await?;
 
     let mut unsaved = BTreeMap::new();
     for object in missing::load(store, backup).await? {

@@ -1,5 +1,7 @@
 //! Reads, lists and deletes the objects of one bucket.
 
+use std::ops::Range;
+
 use async_trait::async_trait;
 use aws_sdk_s3::operation::head_object::builders::HeadObjectFluentBuilder;
 use aws_sdk_s3::types::ChecksumMode;
@@ -80,8 +82,9 @@ impl SdkBucket {
     }
 
     /// Reads a whole object; `None` if it does not exist.
-    pub async fn read(&self, key: &str) -> Result<Option<ByteStream>, StoreError> {
-        match self.client.get_object().bucket(&self.name).key(key).send().await {
+    pub async fn read(&self, key: &str, range: Option<Range<u64>>) -> Result<Option<ByteStream>, StoreError> {
+        let range = range.map(|range| format!("bytes={}-{}", range.start, range.end - 1));
+        match self.client.get_object().bucket(&self.name).key(key).set_range(range).send().await {
             Err(error) if error.as_service_error().is_some_and(|error| error.is_no_such_key()) => Ok(None),
             object => Ok(Some(byte_stream(object.map_err(read_error)?.body))),
         }

@@ -1,18 +1,19 @@
 //! A location in memory whose requests take random times, and a cluster that consists of blobs.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use bytes::{BufMut, Bytes};
+use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
-use holdfast_replica::index::BlobRow;
 use holdfast_wire::seam::{Random, Seams, TokioClock};
 use parking_lot::Mutex;
 use tokio::time::sleep;
 
+use super::rows;
 use crate::admin::client::ClientError;
 use crate::backup::blob_set::ListedBlob;
 use crate::backup::missing::MissingCause;
@@ -97,6 +98,11 @@ impl BackupStore for MemoryStore {
         Ok(())
     }
 
+    async fn peek(&self, name: &str, range: Range<u64>) -> Result<Option<Vec<u8>>, BackupStoreError> {
+        self.delay().await;
+        Ok(self.files.lock().get(name).map(|(bytes, _)| bytes[range.start as usize..range.end as usize].to_vec()))
+    }
+
     async fn read(
         &self,
         name: &str,
@@ -144,26 +150,16 @@ impl FakeCluster {
 
 impl BackupOrigin for FakeCluster {
     async fn groups(&self) -> Result<(String, Vec<u32>), ClientError> {
-        Ok(("cluster".to_owned(), vec![1]))
+        Ok(("c1".repeat(16), vec![0, 1]))
     }
 
-    async fn rows(&self, _: u32, _: usize) -> Result<(u64, OriginStream), ClientError> {
-        const VERSION: u8 = 1;
-        const RECORD_SPACE: u8 = 0;
-        const BLOB_TABLE: u8 = 0x20;
-
-        let row =
-            postcard::to_extend(&BlobRow { references: 1, len: 16, ..BlobRow::default() }, vec![VERSION]).unwrap();
-        let mut chunk = vec![VERSION];
-        for blob in self.blobs.iter().copied().chain(self.deleted.lock().take()) {
-            chunk.put_u8(RECORD_SPACE);
-            chunk.put_u32_le(17);
-            chunk.put_u32_le(row.len() as u32);
-            chunk.put_u8(BLOB_TABLE);
-            chunk.put_u128(blob);
-            chunk.put_slice(&row);
-        }
-        let framed = [&(chunk.len() as u32).to_le_bytes()[..], &chunk].concat();
+    async fn rows(&self, group: u32, _: usize) -> Result<(u64, OriginStream), ClientError> {
+        let mut content = match group {
+            0 => vec![rows::root()],
+            _ => self.blobs.iter().copied().chain(self.deleted.lock().take()).map(rows::blob).collect(),
+        };
+        content.push(rows::applied());
+        let framed = rows::framed(&content);
         Ok((1, stream::iter([Ok(framed.into())]).boxed()))
     }
 

@@ -1,6 +1,9 @@
 //! The commands together, in virtual time.
 
 mod fakes;
+mod foreign;
+mod rows;
+mod unrestorable;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -177,7 +180,7 @@ async fn an_incomplete_backup_is_unfinished_only_for_the_previous_release() {
 #[tokio::test(start_paused = true)]
 async fn the_marker_of_an_earlier_release_blocks_backups_only_for_some_hours() {
     let store = &MemoryStore::new(1).await;
-    store.put("removing", Bytes::new()).await.unwrap();
+    store.put("removing", "old backups are being removed\n".into()).await.unwrap();
     prune(store).await.unwrap();
     assert!(matches!(back_up(store, &FakeCluster::of([1])).await, Err(BackupError::Removing(_))));
 

@@ -393,6 +393,8 @@ async fn the_rows_of_every_released_format_restore_onto_several_nodes() -> Test 
         let (expected, place) = (read(&old, &[]).await?, old.dir().join("backups").display().to_string());
         let (code, said) = old.holdfast(0, &["backup", "create", &place]).await?;
         assert_eq!(code, Some(0), "{said}");
+        let (code, output) = old.holdfast(0, &["backup", "verify", &place]).await?;
+        assert_eq!(code, Some(0), "{output}");
         stop(&mut old).await?;
         // Without background work, no event goes to the stored port of the webhook.
         let env =

@@ -75,11 +75,7 @@ impl<'a> Planner<'a> {
         }
         installer.finish().map_err(failed)?;
         let old = root.root().ok_or(RestoreError::NoGroup(GroupId::ROOT))?;
-        let mut sources = Vec::new();
-        for place in &old.layout.map.groups {
-            let group = backup.groups.iter().find(|group| group.id == place.group);
-            sources.push((place.clone(), *group.ok_or(RestoreError::NoGroup(place.group))?));
-        }
+        let sources = backup.snapshots_of(&old.layout.map)?;
         peers.sort();
         let node = |(id, (name, address))| NodeInfo { id: NodeId(id), name, address, version: config.version.clone() };
         let nodes: Vec<NodeInfo> = (old.next_node.0..).zip(peers).map(node).collect();

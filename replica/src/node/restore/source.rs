@@ -7,8 +7,11 @@ use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use holdfast_wire::id::{BlobId, GroupId};
+use holdfast_wire::placement::{GroupPlacement, ShardMap};
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
+
+use super::RestoreError;
 
 /// A stream that delivers nothing for this long has failed.
 const STALL_TIMEOUT: Duration = Duration::from_secs(300);
@@ -56,6 +59,18 @@ pub struct BackupSummary {
     pub id: BackupId,
     /// The root group must have been snapshotted after all shards.
     pub groups: Vec<BackupGroup>,
+}
+
+impl BackupSummary {
+    /// The snapshot of each group in the backup's own shard map. A restore needs all of them.
+    pub fn snapshots_of(&self, map: &ShardMap) -> Result<Vec<(GroupPlacement, BackupGroup)>, RestoreError> {
+        let mut snapshots = Vec::new();
+        for place in &map.groups {
+            let group = self.groups.iter().find(|group| group.id == place.group);
+            snapshots.push((place.clone(), *group.ok_or(RestoreError::NoGroup(place.group))?));
+        }
+        Ok(snapshots)
+    }
 }
 
 /// The snapshot of one group.

@@ -17,7 +17,7 @@ async fn copies(cluster: &Cluster, len: u64) -> Result<Vec<PathBuf>, Failure> {
     Ok(wait::until("a copy on every node", WITHIN, probe).await?)
 }
 
-async fn backup(cluster: &Cluster, args: &str, expected_code: i32) -> Result<String, Failure> {
+pub async fn backup(cluster: &Cluster, args: &str, expected_code: i32) -> Result<String, Failure> {
     let args: Vec<&str> = ["backup"].into_iter().chain(args.split(' ')).collect();
     let (code, output) = cluster.holdfast(0, &args).await?;
     assert_eq!(code, Some(expected_code), "{args:?}: {output}");
