@@ -28,10 +28,14 @@ struct AuditLogInner {
     last: AtomicU64,
 }
 
-struct Appender {
-    file: Arc<dyn File>,
-    /// The file offset of the next line.
-    end: Mutex<u64>,
+struct Appender(Mutex<Arc<dyn File>>);
+
+impl Appender {
+    /// Looks up the end of the file each time, because another program may have appended to it or truncated it.
+    fn append(&self, line: &[u8]) -> std::io::Result<()> {
+        let file = self.0.lock();
+        file.write_all_at(line, file.len()?)
+    }
 }
 
 impl AuditLog {
@@ -41,8 +45,7 @@ impl AuditLog {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => files.open(path, OpenMode::Create)?,
             opened => opened?,
         };
-        let end = Mutex::new(file.len()?);
-        Ok(Self(Arc::new(AuditLogInner { file: Some(Appender { file, end }), ..AuditLogInner::default() })))
+        Ok(Self(Arc::new(AuditLogInner { file: Some(Appender(Mutex::new(file))), ..AuditLogInner::default() })))
     }
 
     /// The matching records of this process, newest first.
@@ -83,18 +86,14 @@ impl AuditSink for AuditLog {
             tracing::info!(target: "holdfast_audit", record = %String::from_utf8_lossy(&line).trim_end(), "audit");
             return;
         };
-        let mut end = appender.end.lock();
-        match appender.file.write_all_at(&line, *end) {
-            Ok(()) => *end += line.len() as u64,
-            Err(error) => {
-                let lost = String::from_utf8_lossy(&line);
-                tracing::error!(
-                    target: "holdfast_audit",
-                    %error,
-                    record = lost.trim_end(),
-                    "failed to write to the audit log; the record is in this message instead"
-                );
-            }
+        if let Err(error) = appender.append(&line) {
+            let lost = String::from_utf8_lossy(&line);
+            tracing::error!(
+                target: "holdfast_audit",
+                %error,
+                record = lost.trim_end(),
+                "failed to write to the audit log; the record is in this message instead"
+            );
         }
     }
 }
@@ -145,6 +144,8 @@ fn fitting(characters: impl Iterator<Item = char>, bytes: usize) -> usize {
 
 #[cfg(test)]
 mod tests {
+    use holdfast_replica::file::SimulatedFiles;
+
     use super::*;
 
     #[test]
@@ -157,5 +158,18 @@ mod tests {
             let json = printable_json(&serde_json::to_string(&short).unwrap());
             assert!((FIELD_MAX - 20..=FIELD_MAX + 2).contains(&json.len()), "{filler:?}: {}", json.len());
         }
+    }
+
+    #[test]
+    fn the_lines_of_another_writer_are_not_overwritten() {
+        let files = SimulatedFiles::new(1);
+        files.create_dir_all(Path::new("/logs")).unwrap();
+        let path = Path::new("/logs/audit");
+        let [one, other] = [(); 2].map(|()| AuditLog::open(&files, path).unwrap());
+
+        for (log, line) in [(&one, "first\n"), (&other, "second\n"), (&one, "third\n")] {
+            log.0.file.as_ref().unwrap().append(line.as_bytes()).unwrap();
+        }
+        assert_eq!(files.read_whole(path).unwrap(), b"first\nsecond\nthird\n");
     }
 }

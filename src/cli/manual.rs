@@ -11,6 +11,7 @@ use holdfast_replica::file::{self, Files, RealFiles};
 use crate::admin::openapi;
 use crate::command::print::Stream::Stdout;
 use crate::command::{CommandResult, Program, Run, failed};
+use crate::host;
 use crate::resource;
 
 /// Print the OpenAPI document of the admin API
@@ -64,7 +65,8 @@ fn write(files: &dyn Files, dir: &Path, mut command: Command) -> io::Result<usiz
     let mut count = 0;
     pages(&command, "holdfast", &mut |name, page| {
         count += 1;
-        file::replace(files, &dir.join(format!("{name}.1")), page)
+        let path = dir.join(format!("{name}.1"));
+        file::replace_via(files, &host::temporary_path(&path), &path, page)
     })?;
     Ok(count)
 }

@@ -7,7 +7,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use holdfast_replica::file::Files;
+use holdfast_replica::file::{Files, RealFiles};
 use holdfast_replica::index::engine::dump::{self, DumpHeader};
 use holdfast_replica::index::engine::{
     Durability, Engine, EngineError, Lsm, LsmOptions, RedisEngine, RedisOptions, RedisTimeouts, dump_path,
@@ -96,9 +96,20 @@ pub struct IndexForks(PathBuf);
 impl IndexForks {
     /// Removes what an interrupted command has left in the locked directory `data`.
     pub fn new(data: &Path) -> std::io::Result<Self> {
-        let scratch = data.join("other-indexes");
-        Lsm::remove(&scratch)?;
-        Ok(Self(scratch))
+        let forks = Self(data.join("other-indexes"));
+        forks.remove()?;
+        Ok(forks)
+    }
+
+    fn remove(&self) -> std::io::Result<()> {
+        let entries = match RealFiles.read_dir(&self.0) {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
+            entries => entries?,
+        };
+        for fork in entries.iter().filter(|entry| entry.is_dir && entry.name.parse::<usize>().is_ok()) {
+            Lsm::remove(&self.0.join(&fork.name))?;
+        }
+        if RealFiles.names(&self.0)?.is_empty() { RealFiles.remove_dir(&self.0) } else { Ok(()) }
     }
 
     /// Opens the index of the data directory `other`, of either engine. Each fork needs its own `number`.
@@ -117,7 +128,7 @@ impl IndexForks {
 
 impl Drop for IndexForks {
     fn drop(&mut self) {
-        if let Err(error) = Lsm::remove(&self.0) {
+        if let Err(error) = self.remove() {
             tracing::warn!(path = %self.0.display(), %error, "failed to remove a temporary directory; it can be deleted");
         }
     }

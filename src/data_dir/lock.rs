@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use holdfast_replica::file::{FileLock, Files};
 use holdfast_replica::node::blob_dir::{self, BlobDirError};
 
-use crate::data_dir::unusable;
+use crate::data_dir::{foreign, unusable};
 
 pub const MIGRATION_GUIDE: &str = concat!(env!("CARGO_PKG_REPOSITORY"), "/blob/main/docs/moving-in.md");
 
@@ -40,6 +40,11 @@ pub enum LockError {
         path.display()
     )]
     DropIn { path: PathBuf },
+    #[error(
+        "data directory {}: it already contains {name:?}, which a node would replace or delete; use an empty directory",
+        path.display()
+    )]
+    Foreign { path: PathBuf, name: String },
 }
 
 /// Whether MinIO has used the directory.
@@ -112,6 +117,9 @@ impl DataLock {
             why: unusable::explain(directory, path, &error),
         };
         check_unused(directory)?;
+        if let Some(name) = foreign::endangered_file(files, directory) {
+            return Err(LockError::Foreign { path: directory.to_owned(), name });
+        }
         files.create_dir_all(directory).map_err(|error| unusable(directory, error))?;
         let path = directory.join("lock");
         let file = std::fs::File::options().create(true).append(true).open(&path);

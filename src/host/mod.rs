@@ -5,7 +5,7 @@ pub mod container;
 pub mod mounts;
 
 use std::io::{self, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use holdfast_replica::file::{self, Files, RealFiles};
@@ -28,16 +28,23 @@ pub fn kernel_file(files: &dyn Files, path: &str) -> Option<String> {
     String::from_utf8(files.read_whole(path.as_ref()).ok()?).ok()
 }
 
+/// The name under which the replacement of a file is written, in a directory that has other people's files too.
+pub fn temporary_path(path: &Path) -> PathBuf {
+    path.with_added_extension("holdfast-new")
+}
+
 /// Replaces a file that only its owner may read.
-#[expect(clippy::disallowed_types, reason = "the file seam knows no modes, and a key must never be readable by others")]
 pub fn write_private(files: &dyn Files, path: &Path, bytes: &[u8]) -> io::Result<()> {
+    write_with_mode(files, path, bytes, 0o600)
+}
+
+/// Atomically replaces a file with one that has these permissions.
+#[expect(clippy::disallowed_types, reason = "the file seam knows no modes, and a key must never be readable by others")]
+pub fn write_with_mode(files: &dyn Files, path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
     use std::os::unix::fs::OpenOptionsExt;
-    let beside = path.with_extension("new");
-    match files.remove_file(&beside) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-        _ => {}
-    }
-    let mut file = std::fs::File::options().write(true).create_new(true).mode(0o600).open(&beside)?;
+    let beside = temporary_path(path);
+    file::remove(files, &beside)?;
+    let mut file = std::fs::File::options().write(true).create_new(true).mode(mode).open(&beside)?;
     file.write_all(bytes)?;
     file.sync_all()?;
     files.rename(&beside, path)?;

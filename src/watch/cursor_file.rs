@@ -26,10 +26,7 @@ impl CursorFile {
 
     /// Replaces the cursor atomically and durably.
     pub fn store(&self, cursor: &str) -> Result<(), String> {
-        // The suffix is appended, because the files of two watchers may differ only in their extensions.
-        let mut temporary = self.0.clone().into_os_string();
-        temporary.push(".new");
-        file::replace_via(&RealFiles, temporary.as_ref(), &self.0, format!("{cursor}\n").as_bytes())
+        file::replace_via(&RealFiles, &host::temporary_path(&self.0), &self.0, format!("{cursor}\n").as_bytes())
             .map_err(|error| format!("cannot save the cursor in {self}: {error}"))
     }
 }
@@ -47,7 +44,7 @@ mod tests {
     #[test]
     fn a_cursor_is_replaced_without_touching_other_files() {
         let folder = tempfile::tempdir().unwrap();
-        let [photos, other] = ["cursor.photos", "cursor.new"].map(|name| CursorFile(folder.path().join(name)));
+        let [photos, other] = ["cursor", "cursor.new"].map(|name| CursorFile(folder.path().join(name)));
         assert_eq!(photos.load().unwrap(), "");
         for (file, cursor) in [(&other, "other"), (&photos, "first"), (&photos, "2nd")] {
             file.store(cursor).unwrap();

@@ -16,6 +16,9 @@ const LANES: usize = 4;
 /// A tenth of the file system, up to this many bytes, is left free for other users of the disk.
 const RESERVE_MAX: u64 = 20 << 30;
 
+/// Ends the name of every block. The digits alone look like the SHA-256 by which other programs name their files.
+const SUFFIX: &str = ".holdfast";
+
 /// Files by name, with their lengths.
 type FolderIndex = Cache<BlockName, u64, LengthWeighter, DefaultHashBuilder, EvictionListener>;
 
@@ -68,9 +71,21 @@ impl FolderTier {
             files.create_dir_all(&path)?;
             files.read_dir(&path)
         });
+        let mut unclaimed_bytes = 0;
         for entry in found.await? {
-            let Some(name) = name_of(&entry.name) else { continue };
-            folder.enter(name, entry.len).await;
+            if let Some(name) = entry.name.strip_suffix(SUFFIX).and_then(name_of) {
+                folder.enter(name, entry.len).await;
+            } else if name_of(&entry.name).is_some() {
+                unclaimed_bytes += entry.len;
+            }
+        }
+
+        if unclaimed_bytes > 0 {
+            tracing::warn!(
+                path = %folder.path.display(),
+                unclaimed_bytes,
+                "the cache ignores files named by 64 hexadecimal digits; delete them if an earlier release wrote them"
+            );
         }
         Ok(folder)
     }
@@ -94,7 +109,7 @@ impl FolderTier {
         name: BlockName,
         work: impl FnOnce(&dyn Files, &Path) -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
-        let (files, path) = (self.files.clone(), self.path.join(name.to_string()));
+        let (files, path) = (self.files.clone(), self.path.join(format!("{name}{SUFFIX}")));
         self.lanes[usize::from(name.0[0]) % LANES].run(move || work(&*files, &path)).await
     }
 }
@@ -194,7 +209,19 @@ mod tests {
         folder.put(name(99), bytes(1)).await.unwrap();
         folder.put(name(99), bytes(2)).await.unwrap();
         assert!(folder.get(name(99)).await.unwrap() == Some(bytes(2)));
-        files.remove_file(&path.join(name(99).to_string())).unwrap();
+        files.remove_file(&path.join(format!("{}{SUFFIX}", name(99)))).unwrap();
         assert!(folder.get(name(99)).await.unwrap().is_none());
+    }
+
+    #[tokio::test]
+    async fn foreign_files_that_are_named_by_a_hash_are_not_evicted() {
+        let dir = tempfile::tempdir().unwrap();
+        let foreign: Vec<_> = (0..8).map(|number| dir.path().join(name(number).to_string())).collect();
+        for path in &foreign {
+            file::replace(&RealFiles, path, &vec![7; 700_001]).unwrap();
+        }
+
+        FolderTier::open(Arc::new(RealFiles), dir.path().to_owned(), 2 * BLOCK).await.unwrap();
+        assert!(foreign.iter().all(|path| path.exists()));
     }
 }

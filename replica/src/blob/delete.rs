@@ -5,6 +5,7 @@ use std::io;
 use holdfast_wire::id::{BlobId, GroupId};
 
 use super::error::{BlobError, write_error};
+use super::names::{is_prefix, is_stored};
 use super::pins::DeletionGuard;
 use super::store::{BlobStore, BlobStoreShared, absent_is_fine};
 
@@ -110,18 +111,28 @@ impl BlobStoreShared {
     fn delete_batch(&self, group: GroupId) -> io::Result<bool> {
         let dir = self.group_dir(group);
         let mut removed = 0;
-        for prefix in self.names(&dir)? {
-            let prefix = dir.join(prefix);
-            for name in self.names(&prefix)? {
+        let (prefixes, mut foreign): (Vec<_>, Vec<_>) = self.names(&dir)?.into_iter().partition(|name| is_prefix(name));
+        for prefix in prefixes {
+            let path = dir.join(&prefix);
+            let (own, others): (Vec<_>, Vec<_>) =
+                self.names(&path)?.into_iter().partition(|name| is_stored(&prefix, name));
+            for name in own {
                 if removed == BATCH {
                     return Ok(true);
                 }
-                absent_is_fine(self.files.remove_file(&prefix.join(name)))?;
+                absent_is_fine(self.files.remove_file(&path.join(name)))?;
                 removed += 1;
             }
-            absent_is_fine(self.files.remove_dir(&prefix))?;
+            match others.first() {
+                Some(name) => foreign.push(format!("{prefix}/{name}")),
+                None => absent_is_fine(self.files.remove_dir(&path))?,
+            }
         }
-        absent_is_fine(self.files.remove_dir(&dir))?;
+
+        match foreign.first() {
+            Some(name) => tracing::warn!(dir = %dir.display(), name, "kept a directory that has a foreign file"),
+            None => absent_is_fine(self.files.remove_dir(&dir))?,
+        }
         self.directories.lock().remove(&group);
         self.sync_dir(&self.dir)?;
         Ok(false)

@@ -76,3 +76,24 @@ impl BlobStoreShared {
         }
     }
 }
+
+/// Whether the store gives this name to a directory of a group.
+pub(super) fn is_prefix(name: &str) -> bool {
+    u8::from_str_radix(name, 16).is_ok_and(|prefix| format!("{prefix:02x}") == name)
+}
+
+/// Whether the store gives this name to a file in the directory `prefix`. An interrupted link may leave a `.copy`.
+pub(super) fn is_stored(prefix: &str, name: &str) -> bool {
+    name.starts_with(prefix) && name.strip_suffix(".copy").unwrap_or(name).parse::<BlobId>().is_ok()
+}
+
+/// Whether the store, or a move of its directory, gives this name to a file in the staging directory.
+pub(super) fn is_staged(name: &str) -> bool {
+    let Some((stem, "part" | "copy")) = name.split_once('.') else { return false };
+    let is_number = |text: &str| text.parse::<u64>().is_ok();
+    match stem.split('-').collect::<Vec<_>>()[..] {
+        [group, id, serial] => is_number(group) && id.parse::<BlobId>().is_ok() && is_number(serial),
+        ["move", serial] => is_number(serial),
+        _ => false,
+    }
+}

@@ -358,8 +358,8 @@ impl BlobStoreShared {
             let parent = self.dir.parent().filter(|parent| !parent.as_os_str().is_empty());
             self.sync_dir(parent.unwrap_or(Path::new(".")))?;
         }
-        for entry in self.files.read_dir(&self.staging())? {
-            self.files.remove_file(&self.staging().join(entry.name))?;
+        for name in self.files.names(&self.staging())?.iter().filter(|name| super::names::is_staged(name)) {
+            self.files.remove_file(&self.staging().join(name))?;
         }
         let groups = self.files.read_dir(&self.dir)?.into_iter().filter_map(|entry| entry.name.parse().ok());
         self.directories.lock().extend(groups.map(GroupId));

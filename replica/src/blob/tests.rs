@@ -359,6 +359,24 @@ async fn listings_are_paged_in_order_and_per_group() {
 }
 
 #[tokio::test]
+async fn foreign_files_outlast_a_start_and_the_deletion_of_a_group() {
+    let rig = Rig::new().await;
+    rig.put(A, &bytes(1001, 1)).await;
+    let foreign = [format!("{GROUP}/aa/notes.txt"), format!("{GROUP}/saved/{A}"), "staging/film.part".to_owned()];
+    let own = [format!("{GROUP}/aa/{A}.copy"), format!("staging/1-{B}-7.part"), "staging/move-3.part".to_owned()];
+    let path = |name: &String| rig.dir.path().join("blobs").join(name);
+    for path in foreign.iter().chain(&own).map(path) {
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(path, "content").unwrap();
+    }
+
+    let store = rig.reopened().await;
+    store.delete(super::DeletionProof::directory(GROUP)).await.unwrap();
+    assert_eq!(rig.all_files(), foreign.map(|name| path(&name).display().to_string()));
+    assert!(store.directories().is_empty());
+}
+
+#[tokio::test]
 async fn an_open_reader_goes_on_after_removal() {
     let rig = Rig::new().await;
     let data = bytes(2 * READ, 1);

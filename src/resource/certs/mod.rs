@@ -5,7 +5,7 @@
 
 pub mod command;
 
-use std::io::{self, Write};
+use std::io;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
@@ -15,6 +15,7 @@ use rcgen::{
 };
 use time::{Duration, OffsetDateTime};
 
+use crate::host;
 use crate::text::pem;
 use crate::tls::{self, Sources, TlsError};
 
@@ -26,6 +27,8 @@ const CA_NAME: &str = "Holdfast cluster CA";
 pub enum CertsError {
     #[error("{} already exists: a CA is never overwritten (`holdfast certs issue` uses it)", .0.display())]
     Exists(PathBuf),
+    #[error("{} already exists, and `holdfast certs` did not issue it: move it, or choose another name", .0.display())]
+    Foreign(PathBuf),
     #[error(
         "{0:?} is not a valid subject: expected NAME or NAME=HOST,HOST with letters, digits, `.`, `-` and `_` \
      (a host may start with `*.`)"
@@ -61,7 +64,7 @@ pub fn init(sources: &Sources, dir: &Path, subjects: &[String], days: i64) -> Re
             return Err(CertsError::Exists(dir.join(name)));
         }
     }
-    subjects.iter().try_for_each(|subject| parse(subject).map(drop))?;
+    subjects.iter().try_for_each(|subject| check_replaceable(sources, dir, parse(subject)?.0))?;
     let at = |error| CertsError::Io { path: dir.to_owned(), error };
     sources.files.create_dir_all(dir).map_err(at)?;
     let key = KeyPair::generate()?;
@@ -101,6 +104,7 @@ fn issue(
     days: i64,
 ) -> Result<Vec<String>, CertsError> {
     let (name, hosts) = parse(subject)?;
+    check_replaceable(sources, dir, name)?;
     let mut params = CertificateParams::default();
     params.distinguished_name.push(DnType::CommonName, name);
     for host in &hosts {
@@ -156,23 +160,20 @@ fn show(sources: &Sources, path: &Path) -> Result<String, CertsError> {
     Ok(format!("{}: {state}", path.display()))
 }
 
-/// Atomically replaces a file with one that has these permissions.
-#[expect(
-    clippy::disallowed_types,
-    reason = "the file abstraction has no modes, and a key must never be readable by others"
-)]
-fn write(sources: &Sources, path: &Path, text: &str, mode: u32) -> Result<(), CertsError> {
-    use std::os::unix::fs::OpenOptionsExt;
-    let failed = |error| CertsError::Io { path: path.to_owned(), error };
-    let beside = path.with_extension("new");
-    match sources.files.remove_file(&beside) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed(error)),
-        _ => {}
+/// Fails if a subject's files exist, unless they are a pair that `holdfast certs` has issued.
+fn check_replaceable(sources: &Sources, dir: &Path, name: &str) -> Result<(), CertsError> {
+    let paths = ["crt", "key"].map(|extension| dir.join(format!("{name}.{extension}")));
+    let is_ours = tls::certificates(sources, &paths[0])
+        .is_ok_and(|chain| chain[0].windows(CA_NAME.len()).any(|window| window == CA_NAME.as_bytes()));
+    match paths.into_iter().find(|path| path.symlink_metadata().is_ok()) {
+        Some(path) if !is_ours => Err(CertsError::Foreign(path)),
+        _ => Ok(()),
     }
-    let mut file = std::fs::File::options().write(true).create_new(true).mode(mode).open(&beside).map_err(failed)?;
-    file.write_all(text.as_bytes()).map_err(failed)?;
-    file.sync_all().map_err(failed)?;
-    sources.files.rename(&beside, path).map_err(failed)
+}
+
+fn write(sources: &Sources, path: &Path, text: &str, mode: u32) -> Result<(), CertsError> {
+    host::write_with_mode(&*sources.files, path, text.as_bytes(), mode)
+        .map_err(|error| CertsError::Io { path: path.to_owned(), error })
 }
 
 #[cfg(test)]
@@ -250,5 +251,21 @@ mod tests {
         std::fs::write(dir.path().join("ca.key"), other.serialize_pem()).unwrap();
         std::fs::write(dir.path().join("ca.crt"), foreign.pem()).unwrap();
         assert!(matches!(run(&issue, &sources()), Err(CertsError::NotOurCa(_))));
+    }
+
+    #[test]
+    fn certificates_are_renewed_but_foreign_files_are_not_replaced() {
+        let dir = tempfile::tempdir().unwrap();
+        let foreign = ["web.key", "mail.crt", "ca.new", "n1.new"].map(|name| dir.path().join(name));
+        foreign.iter().for_each(|path| std::fs::write(path, "foreign").unwrap());
+
+        let init = |name: &str| init(&sources(), dir.path(), &[name.to_owned()], 1);
+        assert!(matches!(init("web"), Err(CertsError::Foreign(_))));
+        init("n1").unwrap();
+
+        let issuer = authority(&sources(), dir.path()).unwrap();
+        issue(&sources(), dir.path(), &issuer, "n1", 1).unwrap();
+        assert!(matches!(issue(&sources(), dir.path(), &issuer, "mail", 1), Err(CertsError::Foreign(_))));
+        assert!(foreign.iter().all(|path| std::fs::read(path).unwrap() == b"foreign"));
     }
 }

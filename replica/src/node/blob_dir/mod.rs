@@ -38,7 +38,7 @@ pub use relocate::{BlobMove, BlobMoveError};
 /// The file that tests whether an empty directory is writable.
 const PROBE: &str = "probe";
 /// What a directory may contain and still be empty.
-const NO_CONTENT: [&str; 5] = ["lost+found", "staging", "marker.new", PROBE, "probe.new"];
+const NO_CONTENT: [&str; 3] = ["lost+found", "staging", "marker.new"];
 
 /// How a node can start with its blobs directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -255,9 +255,12 @@ fn own_mount(files: &dyn Files, data: &Path, blobs: &Path) -> Result<PathBuf, Bl
 }
 
 fn check_empty(files: &dyn Files, blobs: &Path) -> Result<(), BlobDirError> {
+    let is_probe =
+        |entry: &file::DirEntry| [PROBE, "probe.new"].contains(&&entry.name[..]) && entry.len <= PROBE.len() as u64;
     // `holdfast doctor` measures the disk with such a file.
-    let is_content =
-        |entry: &file::DirEntry| !NO_CONTENT.contains(&&entry.name[..]) && !entry.name.starts_with("doctor-");
+    let is_content = |entry: &file::DirEntry| {
+        !NO_CONTENT.contains(&&entry.name[..]) && !is_probe(entry) && !entry.name.starts_with("doctor-")
+    };
     let content = entries(files, blobs)?.into_iter().flatten().find(is_content);
     content.map_or(Ok(()), |entry| Err(BlobDirError::NotEmpty { blobs: blobs.to_owned(), entry: entry.name }))
 }

@@ -66,6 +66,10 @@ fn a_new_directory_must_be_empty_and_on_a_disk_of_its_own() {
     assert!(matches!(on_one_disk, Err(BlobDirError::Unmounted { .. })));
     disk.create_dir_all("/srv/hdd/lost+found".as_ref()).unwrap();
     assert_eq!(verdict(&disk, Some(HDD)).unwrap(), BlobDirState::New);
+    for (content, is_empty) in [("a foreign file", false), (PROBE, true)] {
+        file::replace(&disk, "/srv/hdd/probe".as_ref(), content.as_bytes()).unwrap();
+        assert_eq!(verdict(&disk, Some(HDD)).is_ok(), is_empty);
+    }
     disk.create_dir_all("/srv/hdd/1".as_ref()).unwrap();
     assert!(matches!(verdict(&disk, Some(HDD)), Err(BlobDirError::NotEmpty { .. })));
 }

@@ -54,11 +54,14 @@ async fn an_empty_blob_disk_replaces_the_node_only_when_the_cluster_can_do_witho
     cluster.whole_again(3).await;
     assert_eq!(cluster.host(2).id(), NodeId(3));
 
+    let foreign = Path::new("/data/log/audit.log");
+    crate::file::replace(&cluster.disks[2], foreign, b"foreign").unwrap();
     cluster.kill(2);
     cluster.disks[2].mount_empty(hdd());
     cluster.start_node(2).await;
     cluster.whole_again(3).await;
     assert_eq!(cluster.host(2).id(), NodeId(4));
+    assert!(cluster.disks[2].len_of(foreign).is_some(), "only segments are discarded");
     assert_eq!(cluster.host(2).blobs().stats().finished, 1, "it has fetched the blob");
     assert_eq!(cluster.read(2, bucket, "large").await, Some(large()));
 

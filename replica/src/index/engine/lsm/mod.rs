@@ -198,12 +198,17 @@ impl Lsm {
         directory.join("tree").exists()
     }
 
-    /// Removes the tree in `directory`, if any, with all its files. The tree must not be open.
+    /// Removes the tree in `directory`, if any, and the directory unless it has other files. The tree must not be open.
     pub fn remove(directory: &Path) -> io::Result<()> {
-        match std::fs::remove_dir_all(directory) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-            _ => Ok(()),
+        let unless_absent =
+            |error: io::Error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) };
+        std::fs::remove_dir_all(directory.join("tree")).or_else(unless_absent)?;
+        std::fs::remove_file(directory.join("lock")).or_else(unless_absent)?;
+
+        if let Err(error) = std::fs::remove_dir(directory).or_else(unless_absent) {
+            tracing::info!(path = %directory.display(), %error, "removed an index, but kept its directory");
         }
+        Ok(())
     }
 
     fn frozen(&self) -> LsmView {
