@@ -80,13 +80,14 @@ pub async fn verify_with(
         report.problems.push("log.salt is missing or damaged: the log cannot be read".to_owned());
         return report;
     };
-    let log = match Log::open(files.clone(), data.join("log"), LogOptions { salt, ..LogOptions::default() }).await {
-        Ok(log) => log,
-        Err(error) => {
-            report.problems.push(format!("failed to open the log: {error}"));
-            return report;
-        }
-    };
+    let log =
+        match Log::open_existing(files.clone(), data.join("log"), LogOptions { salt, ..LogOptions::default() }).await {
+            Ok(log) => log,
+            Err(error) => {
+                report.problems.push(format!("failed to open the log: {error}"));
+                return report;
+            }
+        };
     let node = NodeIdentity::owner_of(&*files, data);
     let blobs = match open_blobs(files, data, blobs, clock).await {
         Ok(blobs) => blobs,
@@ -96,6 +97,9 @@ pub async fn verify_with(
             return report;
         }
     };
+    for file in engine.stored() {
+        report.problems.extend((file.verify)().err().map(|error| format!("the index is damaged: {error}")));
+    }
     for id in log.groups() {
         report.groups += 1;
         let index = match Index::open(engine.clone(), id) {

@@ -21,6 +21,8 @@ mod claim_tests;
 #[cfg(test)]
 mod crash_tests;
 mod delete;
+#[cfg(test)]
+mod device_tests;
 mod directories;
 mod error;
 pub mod fanout;

@@ -50,6 +50,9 @@ pub(super) struct BlockFile<F> {
 
 /// The checksums of a file's blocks.
 pub(super) trait BlockSums: Send + Sync + 'static {
+    /// The whole footer as stored in the file.
+    fn stored_bytes(&self) -> &[u8];
+
     /// The combined length of the blocks.
     fn blocks_len(&self) -> u64;
 
@@ -58,6 +61,10 @@ pub(super) trait BlockSums: Send + Sync + 'static {
 }
 
 impl BlockSums for Footer {
+    fn stored_bytes(&self) -> &[u8] {
+        self.bytes()
+    }
+
     fn blocks_len(&self) -> u64 {
         self.trailer().len
     }
@@ -68,6 +75,10 @@ impl BlockSums for Footer {
 }
 
 impl BlockSums for FragmentFooter {
+    fn stored_bytes(&self) -> &[u8] {
+        self.bytes()
+    }
+
     fn blocks_len(&self) -> u64 {
         fragment::blocks_len(self.trailer().len, self.kind())
     }
@@ -185,6 +196,8 @@ impl BlobReader {
 
     /// As [`verify`](Self::verify), but at low priority.
     pub async fn verify_for_coding(&self, speed: CodingSpeed) -> Result<(), BlobError> {
+        let file = self.0.clone();
+        self.0.shared.coding.run(move || file.shared.pace.counting(|| file.verify_footer())).await?;
         self.read_column(0, 1, speed).try_for_each(|_| futures::future::ready(Ok(()))).await
     }
 
@@ -194,8 +207,8 @@ impl BlobReader {
         shared.syncing.run(move || on_lane.pace.counting(|| drop(self))).await;
     }
 
-    /// Reads and checks every block on the device, since the page cache may hide damage. No clone may read at the
-    /// same time.
+    /// Reads and checks the footer and every block on the device, since the page cache may hide damage. No clone may
+    /// read at the same time.
     pub async fn verify(&self) -> Result<(), BlobError> {
         self.0.verify_on_device().await
     }
@@ -318,8 +331,11 @@ impl<F: BlockSums> BlockFile<F> {
         .boxed()
     }
 
-    /// Reads and checks every block, bypassing the page cache. Nothing else may read from the file at the same time.
+    /// Reads and checks the whole file, bypassing the page cache. Nothing else may read from it at the same time.
     pub async fn verify_on_device(self: &Arc<Self>) -> Result<(), BlobError> {
+        let file = self.clone();
+        self.shared.reading.run(move || file.verify_footer()).await?;
+
         let count = format::blocks(self.footer.blocks_len());
         for first in (0..count).step_by(BLOCKS_PER_TRIP) {
             let numbers: Vec<u64> = (first..count).take(BLOCKS_PER_TRIP).collect();
@@ -328,6 +344,17 @@ impl<F: BlockSums> BlockFile<F> {
             self.shared.reading.run(read).await?;
         }
         Ok(())
+    }
+
+    /// Evicts the file, and compares the footer on the device with the one that was read through the page cache.
+    fn verify_footer(&self) -> Result<(), BlobError> {
+        let mut stored = vec![0; self.footer.stored_bytes().len()];
+        match self.file.forget_cached().and_then(|()| self.file.read_direct_at(&mut stored, self.footer.blocks_len())) {
+            Ok(()) if stored == self.footer.stored_bytes() => Ok(()),
+            Ok(()) => Err(self.corrupt(Damage::Footer)),
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Err(self.corrupt(Damage::CutOff)),
+            Err(source) => Err(self.shared.unreadable(self.group, self.id, source)),
+        }
     }
 
     /// Marks the file as damaged.

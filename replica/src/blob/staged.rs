@@ -17,7 +17,7 @@ use super::buffer::BufferBatch;
 use super::error::{BlobError, write_error};
 use super::stats::count;
 use super::store::{BlobStoreShared, absent_is_fine};
-use crate::file::{ALIGNED, File, OpenMode, is_full};
+use crate::file::{ALIGNED, File, OpenMode, check_in_place, is_full};
 
 /// The minimum size of a direct write.
 pub(super) const DIRECT_FROM: usize = 128 << 10;
@@ -96,6 +96,7 @@ impl StagedFile {
     /// Writes the remaining data and the footer, syncs the file, renames it and syncs the directory.
     pub fn finish(mut self, left: BufferBatch, footer: &[u8]) -> Result<(), BlobError> {
         let file = self.file()?;
+        let final_len = self.len + (left.len() + footer.len()) as u64;
         self.write_end(&*file, left, footer).map_err(unwritten)?;
         let (shared, group, id) = (&*self.shared, self.group, self.id);
         count(&shared.counters.syncs, 1);
@@ -108,6 +109,7 @@ impl StagedFile {
 
         synced(shared, shared.prepare(group))?;
         let path = shared.path(group, id);
+        check_in_place(&*file, &self.part, final_len).map_err(unwritten)?;
         let renamed = shared.in_directories(Some(group), || shared.files.rename(&self.part, &path));
         renamed.map_err(|e| write_error("renaming a staged blob", e))?;
         let named = match PlantedBug::NameUnsynced.is_planted() {
@@ -153,6 +155,8 @@ impl StagedFile {
 
     fn file(&mut self) -> Result<Arc<dyn File>, BlobError> {
         if let Some(file) = &self.file {
+            // The next write would give a truncated file its length back, with a hole in place of the data.
+            check_in_place(&**file, &self.part, self.len).map_err(unwritten)?;
             return Ok(file.clone());
         }
         let (shared, group, id) = (&*self.shared, self.group, self.id);

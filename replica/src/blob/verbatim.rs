@@ -80,7 +80,7 @@ impl BlobStore {
             let (shared, file) = (shared.clone(), file.clone());
             let read = move || {
                 let mut chunk = vec![0; (len - at).min(RUN as u64) as usize];
-                file.read_exact_at(&mut chunk, at).map(|()| Bytes::from(chunk))
+                file.read_direct_at(&mut chunk, at).map(|()| Bytes::from(chunk))
             };
             async move { shared.reading.run(read).await.map_err(CallError::unavailable) }
         });

@@ -3,6 +3,8 @@
 //! The calls are synchronous and block. Async code runs them on a [`Lane`]: a thread of its own in production, inline
 //! in a simulation. The embedded index engine opens its files itself and is replaced in simulations.
 
+#[cfg(target_os = "linux")]
+mod direct;
 mod lane;
 mod lock;
 mod real;
@@ -177,9 +179,13 @@ pub trait File: Send + Sync {
     fn read_cached_at(&self, _buffer: &mut [u8], _offset: u64) -> io::Result<()> {
         Err(io::ErrorKind::WouldBlock.into())
     }
-    /// Like [`read_exact_at`](Self::read_exact_at), but bypasses the page cache if memory, offset and length are
-    /// multiples of [`ALIGNED`]. Must not run concurrently with any other use of this file handle.
+    /// Like [`read_exact_at`](Self::read_exact_at), but reads the device. It saves a copy if memory, offset and length
+    /// are multiples of [`ALIGNED`]. Must not run concurrently with any other use of this file handle.
+    ///
+    /// Some file systems, such as ext4 with `data=journal`, silently serve direct reads from the page cache. A
+    /// verification therefore begins with [`forget_cached`](Self::forget_cached).
     fn read_direct_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
+        self.forget_cached()?;
         self.read_exact_at(buffer, offset)
     }
     /// Writes all of `bytes` at `offset`.
@@ -201,7 +207,7 @@ pub trait File: Send + Sync {
     fn start_writeback(&self, _offset: u64, _len: u64) -> io::Result<()> {
         Ok(())
     }
-    /// Evicts the file's clean pages from the page cache, so that reads go to the device. After a failed sync, the
+    /// Writes the file's dirty pages and evicts all its pages, so that reads go to the device. After a failed sync, the
     /// cache can contain data that never reached the device. Pages that are in use stay cached.
     fn forget_cached(&self) -> io::Result<()> {
         Ok(())
@@ -210,6 +216,8 @@ pub trait File: Send + Sync {
     fn set_len(&self, len: u64) -> io::Result<()>;
     /// The size of the file in bytes.
     fn len(&self) -> io::Result<u64>;
+    /// Whether `path` leads to this file. Writes and syncs still succeed after it was removed, renamed or replaced.
+    fn has_name(&self, path: &Path) -> io::Result<bool>;
 
     fn is_empty(&self) -> io::Result<bool> {
         Ok(self.len()? == 0)
@@ -244,6 +252,23 @@ pub fn replace_via(files: &dyn Files, beside: &Path, path: &Path, bytes: &[u8]) 
     file.sync_data()?;
     files.rename(beside, path)?;
     files.sync_dir(path.parent().unwrap_or(Path::new(".")))
+}
+
+/// Fails with `NotFound` unless `path` still leads to `file`, and that has at least `len` bytes.
+pub fn check_in_place(file: &dyn File, path: &Path, len: u64) -> io::Result<()> {
+    let fate = if file.len()? < len {
+        "truncated"
+    } else if !file.has_name(path)? {
+        "removed, renamed or replaced"
+    } else {
+        return Ok(());
+    };
+    Err(io::Error::new(io::ErrorKind::NotFound, format!("{} was {fate} while it was in use", path.display())))
+}
+
+/// Whether the file at `path` is known to be missing or empty. A lookup that fails otherwise is no evidence.
+pub fn is_gone(files: &dyn Files, path: &Path) -> bool {
+    files.stat(path).map_or_else(|error| error.kind() == io::ErrorKind::NotFound, |file| file.len == 0)
 }
 
 /// Removes the file at `path`, if there is one.

@@ -216,6 +216,18 @@ fn refuses_a_file(directory: &Path) -> bool {
     created.is_err_and(|error| error == rustix::io::Errno::NOSPC)
 }
 
+/// A `len` of 0 reaches to the end of the file.
+#[cfg(target_os = "linux")]
+fn sync_file_range(file: &fs::File, offset: u64, len: u64, flags: libc::c_uint) -> io::Result<()> {
+    use std::os::fd::AsRawFd;
+    let signed = |number: u64| i64::try_from(number).map_err(|_| io::Error::from(io::ErrorKind::InvalidInput));
+    // SAFETY: the call takes a descriptor, which `file` keeps open, and three numbers; it touches no memory of ours.
+    match unsafe { libc::sync_file_range(file.as_raw_fd(), signed(offset)?, signed(len)?, flags) } {
+        0 => Ok(()),
+        _ => Err(io::Error::last_os_error()),
+    }
+}
+
 impl File for fs::File {
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
         FileExt::read_at(self, buffer, offset)
@@ -233,17 +245,14 @@ impl File for fs::File {
 
     #[cfg(target_os = "linux")]
     fn read_direct_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
-        use rustix::fs::{OFlags, fcntl_setfl};
-        if fcntl_setfl(self, OFlags::DIRECT).is_ok() {
-            let read = FileExt::read_exact_at(self, buffer, offset);
-            fcntl_setfl(self, OFlags::empty())?;
-            match read {
-                // The read is not aligned, or the file system rejects it.
-                Err(error) if error.raw_os_error() == Some(libc::EINVAL) => {}
-                read => return read,
+        match super::direct::read_exact_at(self, buffer, offset) {
+            // The file system refuses direct reads.
+            Err(error) if matches!(error.raw_os_error(), Some(libc::EINVAL | libc::EOPNOTSUPP)) => {
+                self.forget_cached()?;
+                FileExt::read_exact_at(self, buffer, offset)
             }
+            read => read,
         }
-        FileExt::read_exact_at(self, buffer, offset)
     }
 
     fn write_all_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
@@ -288,19 +297,17 @@ impl File for fs::File {
 
     #[cfg(target_os = "linux")]
     fn start_writeback(&self, offset: u64, len: u64) -> io::Result<()> {
-        use std::os::fd::AsRawFd;
-        let signed = |number: u64| i64::try_from(number).map_err(|_| io::Error::from(io::ErrorKind::InvalidInput));
-        let (offset, len) = (signed(offset)?, signed(len)?);
-        // SAFETY: the call takes a descriptor, which `self` keeps open, and three numbers; it touches no memory of
-        // ours.
-        match unsafe { libc::sync_file_range(self.as_raw_fd(), offset, len, libc::SYNC_FILE_RANGE_WRITE) } {
-            0 => Ok(()),
-            _ => Err(io::Error::last_os_error()),
-        }
+        sync_file_range(self, offset, len, libc::SYNC_FILE_RANGE_WRITE)
     }
 
     #[cfg(target_os = "linux")]
     fn forget_cached(&self) -> io::Result<()> {
+        // Unlike `fdatasync`, this costs nothing if no page is dirty.
+        let flags = libc::SYNC_FILE_RANGE_WAIT_BEFORE | libc::SYNC_FILE_RANGE_WRITE | libc::SYNC_FILE_RANGE_WAIT_AFTER;
+        match sync_file_range(self, 0, 0, flags) {
+            Err(error) if error.kind() == io::ErrorKind::Unsupported => fs::File::sync_data(self)?,
+            written => written?,
+        }
         Ok(rustix::fs::fadvise(self, 0, None, rustix::fs::Advice::DontNeed)?)
     }
 
@@ -310,6 +317,14 @@ impl File for fs::File {
 
     fn len(&self) -> io::Result<u64> {
         Ok(self.metadata()?.len())
+    }
+
+    fn has_name(&self, path: &Path) -> io::Result<bool> {
+        let own = self.metadata()?;
+        match fs::metadata(path) {
+            Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(false),
+            named => named.map(|named| named.dev() == own.dev() && named.ino() == own.ino()),
+        }
     }
 }
 
@@ -325,6 +340,22 @@ mod tests {
         let id = |path: &Path| RealFiles.file_system_id(path).unwrap();
         assert_eq!(id(dir.path()), id(&dir.path().join("not/yet/created")));
         assert_ne!(id(dir.path()), id(Path::new("/proc")));
+    }
+
+    #[test]
+    fn an_open_file_loses_its_name_with_its_directory_and_to_another_file() {
+        let top = tempfile::tempdir().unwrap();
+        let dir = top.path().join("log");
+        let path = dir.join("a");
+        let create = || RealFiles.create_dir(&dir).and_then(|()| RealFiles.open(&path, OpenMode::Create)).unwrap();
+        let file = create();
+        assert!(file.has_name(&path).unwrap());
+
+        fs::rename(&dir, top.path().join("moved")).unwrap();
+        assert!(!file.has_name(&path).unwrap());
+
+        create();
+        assert!(!file.has_name(&path).unwrap());
     }
 
     /// Writes from unaligned memory fall back to the page cache.

@@ -167,6 +167,10 @@ impl File for SlowFile {
         self.inner.forget_cached()
     }
 
+    fn has_name(&self, path: &Path) -> io::Result<bool> {
+        self.inner.has_name(path)
+    }
+
     fn len(&self) -> io::Result<u64> {
         self.inner.len()
     }

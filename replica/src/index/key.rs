@@ -97,6 +97,11 @@ pub fn generation(group: GroupId, generation: u32) -> [u8; PREFIX] {
     prefix
 }
 
+/// The group of a full key.
+pub fn group_of(key: &[u8]) -> Option<GroupId> {
+    key.first_chunk().map(|bytes| GroupId(u32::from_be_bytes(*bytes)))
+}
+
 /// The generation of a full key.
 pub fn generation_of(key: &[u8]) -> Option<u32> {
     key.get(4..PREFIX).map(|bytes| u32::from_be_bytes(bytes.try_into().expect("4 bytes")))

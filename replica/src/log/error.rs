@@ -14,9 +14,12 @@ pub enum Corruption {
     /// The next segment records a different end for this one.
     #[error("the segment does not end at the offset that the next segment records")]
     End,
-    /// The file is shorter than it was when it was prepared.
+    /// The file is shorter than it was when it was prepared, or its beginning is blank.
     #[error("the file is truncated")]
     Short,
+    /// The newest segment that was started is not among the started ones.
+    #[error("the file is missing or empty, or does not match log.salt")]
+    Gone,
     /// A record is intact but inconsistent with the records before it.
     #[error("a record is inconsistent with the records before it")]
     Order,
@@ -40,6 +43,9 @@ pub enum LogError {
         offset: u64,
         what: Corruption,
     },
+    /// Nothing is left of a log that must exist.
+    #[error("the log directory {} is missing, or has no segment that matches log.salt", dir.display())]
+    Absent { dir: PathBuf },
     /// A segment was written by a later version of this program.
     #[error("log segment {} has format version {found}, but this release supports up to {known}", segment.display())]
     Version {
@@ -55,4 +61,22 @@ pub enum LogError {
     /// The file system failed.
     #[error("I/O error in the log directory {}: {source}", dir.display())]
     Io { dir: PathBuf, source: io::Error },
+}
+
+impl LogError {
+    /// Describes what is missing, if files were removed or truncated. Unlike changed bytes, that casts no doubt on the
+    /// disk.
+    pub fn loss(&self) -> Option<String> {
+        match self {
+            Self::Absent { .. } => Some(self.to_string()),
+            Self::Corrupt { segment, what, .. } => match what {
+                Corruption::Short | Corruption::Gone => Some(format!("log segment {}: {what}", segment.display())),
+                Corruption::Missing { .. } => {
+                    Some(format!("a log segment before {} is gone: {what}", segment.display()))
+                }
+                Corruption::Damaged | Corruption::End | Corruption::Order => None,
+            },
+            Self::Version { .. } | Self::NoSpace { .. } | Self::Io { .. } => None,
+        }
+    }
 }

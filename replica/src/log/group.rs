@@ -9,6 +9,7 @@ use tokio::sync::oneshot;
 use super::group_state::{DurableListener, LogGroup};
 use super::memory::InMemoryLog;
 use super::queue::{DurableCallback, Op, OpKind};
+use super::read::ReadSource;
 use super::record::{BODY_MAX, ENTRY_HEAD, HEADER};
 use super::{LogEntry, WriterGuard, read};
 use crate::position::{Ballot, Position};
@@ -145,7 +146,7 @@ impl GroupLog {
                 let memory = self.group.memory.lock();
                 (memory.plan(from, to, max_bytes.unwrap_or(usize::MAX)), (memory.range().0, memory.truncations()))
             };
-            let fetched = read::fetch(planned, |generation| self.owner.shared.segment(generation));
+            let fetched = read::fetch(planned, &self.owner.shared, ReadSource::OpenFile);
             let error = match fetched {
                 Ok(entries) => return Ok(entries),
                 Err(error) => error,
@@ -158,7 +159,7 @@ impl GroupLog {
         }
     }
 
-    /// Reads entries from `from` on from their segments, bypassing the cache, up to `max_bytes` of payload but at least
+    /// Reads entries from `from` on from the device, bypassing all caches, up to `max_bytes` of payload but at least
     /// one. Returns `None` if there are none. Blocks, and fails like [`read`](Self::read).
     pub fn reread(&self, from: u64, max_bytes: usize) -> io::Result<Option<RereadEntries>> {
         loop {
@@ -166,7 +167,7 @@ impl GroupLog {
                 let memory = self.group.memory.lock();
                 (memory.plan_stored(from, max_bytes), (memory.range().0, memory.truncations()))
             };
-            let error = match read::fetch(planned, |generation| self.owner.shared.segment(generation)) {
+            let error = match read::fetch(planned, &self.owner.shared, ReadSource::Device) {
                 Ok(entries) => {
                     let bytes = entries.iter().map(|entry| entry.payload.len() as u64).sum();
                     let count = entries.len() as u64;

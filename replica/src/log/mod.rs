@@ -5,6 +5,7 @@
 //! - All operations that are queued at the same time share one write and one fdatasync (group commit).
 //! - A torn tail, which was never acknowledged, is dropped silently. Any other damage makes [`Log::open`] fail with
 //!   [`LogError::Corrupt`].
+//! - Nothing is acknowledged into a file that has lost its name, and a log that lacks a segment does not open.
 //! - The first failed write or sync stops the log permanently. Every later `done` gets the error, and [`Log::failed`]
 //!   returns.
 //!
@@ -14,7 +15,9 @@
 mod error;
 mod group;
 mod group_state;
+mod incomplete;
 mod memory;
+mod newest;
 mod queue;
 mod read;
 mod record;
@@ -27,8 +30,8 @@ mod tests;
 
 use std::collections::BTreeMap;
 use std::io;
-use std::path::PathBuf;
-use std::sync::Arc;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -128,6 +131,13 @@ impl LogFailure {
     }
 }
 
+/// The file in which a node keeps [`LogOptions::salt`] for the log in `dir`.
+fn salt_path(dir: &Path) -> PathBuf {
+    dir.with_extension("salt")
+}
+
+type LossListener = Box<dyn Fn(&str) + Send + Sync>;
+
 struct LiveSegment {
     segment: Arc<Segment>,
     /// The number of its entries that are neither truncated nor purged.
@@ -147,6 +157,7 @@ struct LogShared {
     /// When a check last found plenty of free disk space.
     plenty: Mutex<Option<Instant>>,
     failed: watch::Sender<Option<LogFailure>>,
+    loss_listener: OnceLock<LossListener>,
 }
 
 /// The free space, beyond the reserve and the segments, that counts as plenty, and how long that result is cached. No
@@ -200,16 +211,26 @@ pub struct Log {
 
 impl Log {
     /// Recovers the log in `dir`, or creates a new one. Returns when the log is ready for writes.
-    pub async fn open(files: Arc<dyn Files>, dir: PathBuf, mut options: LogOptions) -> Result<Self, LogError> {
+    pub async fn open(files: Arc<dyn Files>, dir: PathBuf, options: LogOptions) -> Result<Self, LogError> {
+        Self::start(files, dir, options, recover::or_create).await
+    }
+
+    /// Like [`open`](Self::open) for a node that has an identity. A new log would hide the loss of its votes and entries.
+    pub async fn open_existing(files: Arc<dyn Files>, dir: PathBuf, options: LogOptions) -> Result<Self, LogError> {
+        Self::start(files, dir, options, recover::existing).await
+    }
+
+    async fn start(
+        files: Arc<dyn Files>,
+        dir: PathBuf,
+        mut options: LogOptions,
+        recover: recover::Recovery,
+    ) -> Result<Self, LogError> {
         options.segment_bytes = options.segment_bytes.clamp(4 * record::BLOCK, 1 << 30);
         let lane = files.lane("log");
         let recovered = {
             let (files, dir) = (files.clone(), dir.clone());
-            lane.run(move || {
-                files.create_dir_all(&dir).map_err(|source| LogError::Io { dir: dir.clone(), source })?;
-                recover::recover(&*files, &dir, options.salt, OpenMode::Write)
-            })
-            .await?
+            lane.run(move || recover(&*files, &dir, options.salt, OpenMode::Write)).await?
         };
         let (shared, found) = Self::assemble(files, dir, options, recovered);
         let writer = LogWriter::start(shared.clone(), lane, found).await.map_err(|source| match source.kind() {
@@ -222,10 +243,14 @@ impl Log {
 
     /// Reads the log in `dir` without changing a file, so it may be on a read-only mount. It is closed for writes. Blocks.
     pub(crate) fn open_for_reading(files: Arc<dyn Files>, dir: PathBuf, options: LogOptions) -> Result<Self, LogError> {
-        let recovered = recover::recover(&*files, &dir, options.salt, OpenMode::Read)?;
+        let recovered = recover::existing(&*files, &dir, options.salt, OpenMode::Read)?;
+        Ok(Self::read_only(files, dir, options, recovered))
+    }
+
+    fn read_only(files: Arc<dyn Files>, dir: PathBuf, options: LogOptions, recovered: recover::Recovered) -> Self {
         let (shared, _) = Self::assemble(files, dir, options, recovered);
         shared.queue.close();
-        Ok(Self { owner: Arc::new(WriterGuard { shared, writer: Mutex::default() }) })
+        Self { owner: Arc::new(WriterGuard { shared, writer: Mutex::default() }) }
     }
 
     fn assemble(
@@ -257,6 +282,7 @@ impl Log {
             plenty: Mutex::default(),
             room: Mutex::default(),
             failed: watch::Sender::new(None),
+            loss_listener: OnceLock::new(),
         });
         let found = writer::RecoveredFiles { spares: recovered.spares, end: recovered.end, batch: recovered.batch };
         (shared, found)
@@ -310,6 +336,12 @@ impl Log {
         let wanted = shared.queue.bytes() + bytes + (64 << 10).min(options.segment_bytes / 4);
         Ok((room.spare && room.left >= wanted)
             || space.free - options.reserve_bytes >= 2 * options.segment_bytes + wanted)
+    }
+
+    /// Sets the one function that gets a description if a file of the log vanishes. The log fails only after it has
+    /// returned, and it may block.
+    pub fn set_loss_listener(&self, listener: impl Fn(&str) + Send + Sync + 'static) {
+        self.shared().loss_listener.get_or_init(|| Box::new(listener));
     }
 
     /// Resolves once a write or sync has failed, after which the process must exit. Otherwise it never resolves.

@@ -1,14 +1,13 @@
 //! Reads entries from segments and verifies their checksums.
 
 use std::io;
-use std::sync::Arc;
 
 use bytes::Bytes;
 
 use super::memory::PlannedRead;
 use super::record::{ENTRY_HEAD, HEADER, RecordBody, entry_bytes, verify};
-use super::segment::Segment;
-use super::{LogEntry, RecordLocation};
+use super::{LogEntry, LogShared, RecordLocation};
+use crate::file::OpenMode;
 use crate::position::Position;
 
 /// Neighboring entries are combined into one read of up to this many bytes.
@@ -16,27 +15,36 @@ const SPAN: u64 = 1 << 20;
 /// Entries are combined only if at most this many bytes lie between them.
 const GAP: u64 = 64 << 10;
 
+/// Where the bytes of a segment come from.
+#[derive(Clone, Copy)]
+pub enum ReadSource {
+    /// The open file, through the page cache.
+    OpenFile,
+    /// What the device has under the segment's name, which is what the next start would find.
+    Device,
+}
+
 /// Reads the planned entries. Neighbors in a segment are fetched with one read, and their payloads share its buffer.
-pub fn fetch(planned: Vec<PlannedRead>, segment: impl Fn(u64) -> Option<Arc<Segment>>) -> io::Result<Vec<LogEntry>> {
+pub(super) fn fetch(planned: Vec<PlannedRead>, log: &LogShared, source: ReadSource) -> io::Result<Vec<LogEntry>> {
     let mut entries = Vec::with_capacity(planned.len());
     let mut stored: Vec<(Position, RecordLocation)> = Vec::new();
     for one in planned {
         match one {
             PlannedRead::Stored(position, place) => {
                 if stored.last().is_some_and(|(_, last)| !near(stored[0].1, *last, place)) {
-                    span(&stored, &segment, &mut entries)?;
+                    span(&stored, log, source, &mut entries)?;
                     stored.clear();
                 }
                 stored.push((position, place));
             }
             PlannedRead::Cached(entry) => {
-                span(&stored, &segment, &mut entries)?;
+                span(&stored, log, source, &mut entries)?;
                 stored.clear();
                 entries.push(entry);
             }
         }
     }
-    span(&stored, &segment, &mut entries)?;
+    span(&stored, log, source, &mut entries)?;
     Ok(entries)
 }
 
@@ -53,16 +61,24 @@ fn near(first: RecordLocation, last: RecordLocation, next: RecordLocation) -> bo
 
 fn span(
     stored: &[(Position, RecordLocation)],
-    segment: &impl Fn(u64) -> Option<Arc<Segment>>,
+    log: &LogShared,
+    source: ReadSource,
     entries: &mut Vec<LogEntry>,
 ) -> io::Result<()> {
     let (Some((_, first)), Some((_, last))) = (stored.first(), stored.last()) else { return Ok(()) };
-    let segment = segment(first.generation).ok_or_else(|| {
+    let segment = log.segment(first.generation).ok_or_else(|| {
         io::Error::new(io::ErrorKind::NotFound, format!("log segment {:x} no longer exists", first.generation))
     })?;
     let start = u64::from(first.offset);
     let mut bytes = vec![0; (end(*last) - start) as usize];
-    segment.file.read_exact_at(&mut bytes, start)?;
+    match source {
+        ReadSource::OpenFile => segment.file.read_exact_at(&mut bytes, start)?,
+        ReadSource::Device => {
+            let file = log.files.open(&segment.path, OpenMode::Read)?;
+            file.forget_cached()?;
+            file.read_direct_at(&mut bytes, start)?;
+        }
+    }
     let bytes = Bytes::from(bytes);
     for (position, place) in stored {
         let from = (u64::from(place.offset) - start) as usize;

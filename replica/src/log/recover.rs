@@ -18,7 +18,7 @@ use super::record::{
     BLOCK, ENTRY_HEAD, GroupCheckpoint, HEADER, Mask, RecordBody, RecordHeader, SegmentStart, VERSION, padded, verify,
 };
 use super::segment::{self, Segment};
-use super::{Corruption, LogError, RecordLocation};
+use super::{Corruption, LogError, RecordLocation, newest};
 use crate::file::{File, Files, OpenMode};
 use crate::position::Position;
 
@@ -52,6 +52,30 @@ pub struct RecoveredGroup {
 impl RecoveredGroup {
     fn last(&self) -> Option<Position> {
         self.entries.back().map(|(position, _)| *position).or(self.state.purged)
+    }
+
+    fn set_bounds(&mut self) {
+        let after_purged = self.state.purged.map_or(0, |purged| purged.index + 1);
+        self.state.first = self.entries.front().map_or(after_purged, |(front, _)| front.index);
+        self.state.last = self.last();
+    }
+
+    /// Keeps only the entries that follow `applied` without a gap.
+    pub fn keep_successors(&mut self, applied: Option<Position>) {
+        if let Some(applied) = applied {
+            // A lost segment may have replaced these entries.
+            let is_replaced = |position: Position| position.index == applied.index && position != applied;
+            if self.entries.iter().any(|(position, place)| place.is_some() && is_replaced(*position)) {
+                self.entries.clear();
+            }
+            if self.state.purged < Some(applied) {
+                self.purge(applied);
+            }
+        }
+
+        let present = self.entries.iter().take_while(|(_, place)| place.is_some()).count();
+        self.entries.truncate(present);
+        self.set_bounds();
     }
 
     /// Applies the state recorded at the start of a segment. Segments between the previous one and this one may have
@@ -127,7 +151,7 @@ impl<'a> Window<'a> {
                 self.bytes = vec![0; count];
             }
             self.start = offset;
-            self.file.read_exact_at(&mut self.bytes, offset)?;
+            self.file.read_direct_at(&mut self.bytes, offset)?;
         }
         let from = (offset - self.start) as usize;
         Ok(Some(&self.bytes[from..from + len]))
@@ -181,27 +205,52 @@ fn later(window: &mut Window<'_>, segment: &Segment, from: u64, number: u64) -> 
     Ok(false)
 }
 
-/// Reads everything in `dir`, which must exist.
-pub fn recover(files: &dyn Files, dir: &Path, salt: u64, mode: OpenMode) -> Result<Recovered, LogError> {
+/// Opens all segments in `dir`, oldest first.
+fn open_segments(files: &dyn Files, dir: &Path, salt: u64, mode: OpenMode) -> io::Result<VecDeque<Segment>> {
+    let open = |generation| {
+        let segment = Segment::open(files, dir, generation, salt, mode)?;
+        segment.file.forget_cached().map(|()| segment)
+    };
+    segment::generations(files, dir)?.into_iter().map(open).collect()
+}
+
+/// Reads every intact batch that is left of an incomplete log. Entries may lack their locations.
+pub fn remains(files: &dyn Files, dir: &Path, salt: u64) -> Result<Recovered, LogError> {
     let io = |source| LogError::Io { dir: dir.to_owned(), source };
-    let mut generations = BTreeSet::new();
-    for entry in files.read_dir(dir).map_err(io)? {
-        generations.extend(segment::generation(&entry.name).filter(|_| !entry.is_dir));
+    let mut replay = Replay { accepts_gaps: true, ..Replay::default() };
+    for segment in open_segments(files, dir, salt, OpenMode::Read).map_err(io)? {
+        let mut window = Window::new(&segment);
+        if replay.is_started(&segment, &mut window).map_err(io)? {
+            replay.segment(&segment, &mut window).map_err(|error| error.at(dir, &segment.path))?;
+            replay.done.segments.insert(segment.generation, Arc::new(segment));
+        }
     }
-    let mut all = VecDeque::new();
-    for generation in generations {
-        let segment = Segment::open(files, dir, generation, salt, mode).map_err(io)?;
-        segment.file.forget_cached().map_err(io)?;
-        all.push_back(segment);
-    }
+    Ok(replay.done)
+}
+
+/// [`or_create`] or [`existing`].
+pub type Recovery = fn(&dyn Files, &Path, u64, OpenMode) -> Result<Recovered, LogError>;
+
+/// Reads a log that may be new.
+pub fn or_create(files: &dyn Files, dir: &Path, salt: u64, mode: OpenMode) -> Result<Recovered, LogError> {
+    files.create_dir_all(dir).map_err(|source| LogError::Io { dir: dir.to_owned(), source })?;
+    recover(files, dir, salt, mode)
+}
+
+/// Reads a log that has been opened before, and therefore has a started segment.
+pub fn existing(files: &dyn Files, dir: &Path, salt: u64, mode: OpenMode) -> Result<Recovered, LogError> {
+    let recovered = recover(files, dir, salt, mode)?;
+    if recovered.segments.is_empty() { Err(LogError::Absent { dir: dir.to_owned() }) } else { Ok(recovered) }
+}
+
+fn recover(files: &dyn Files, dir: &Path, salt: u64, mode: OpenMode) -> Result<Recovered, LogError> {
+    let io = |source| LogError::Io { dir: dir.to_owned(), source };
+    let mut all = open_segments(files, dir, salt, mode).map_err(io)?;
 
     let mut replay = Replay::default();
     while let Some(segment) = all.pop_front() {
         let mut window = Window::new(&segment);
-        let started = match batch(&mut window, &segment, 0).map_err(io)? {
-            Some(first) if first.number > replay.batch => matches!(first.records[0].1, RecordBody::Start(_)),
-            _ => false,
-        };
+        let started = replay.is_started(&segment, &mut window).map_err(io)?;
         if !started {
             // The segment was never started, or its first batch was torn. Nothing valid can follow it.
             all.push_front(segment);
@@ -217,8 +266,16 @@ pub fn recover(files: &dyn Files, dir: &Path, salt: u64, mode: OpenMode) -> Resu
         }
         replay.done.segments.insert(segment.generation, Arc::new(segment));
     }
-    let behind = if PlantedBug::CorruptAsTorn.is_planted() { None } else { replay.tail(&all).map_err(io)? };
-    behind.map_or(Ok(()), |(segment, offset)| Err(LogError::Corrupt { segment, offset, what: Corruption::Damaged }))?;
+    if !PlantedBug::CorruptAsTorn.is_planted() {
+        if let Some((segment, offset, what)) = replay.tail(&all).map_err(io)? {
+            return Err(LogError::Corrupt { segment, offset, what });
+        }
+        if let Some(newest) = newest::read(files, dir).map_err(io)?
+            && replay.done.segments.keys().all(|started| *started < newest)
+        {
+            return Err(LogError::Corrupt { segment: segment::path(dir, newest), offset: 0, what: Corruption::Gone });
+        }
+    }
 
     let mut recovered = replay.done;
     recovered.batch = replay.batch;
@@ -226,11 +283,7 @@ pub fn recover(files: &dyn Files, dir: &Path, salt: u64, mode: OpenMode) -> Resu
     recovered.spares = all;
     let last = recovered.segments.values().next_back().map_or(PathBuf::new(), |segment| segment.path.clone());
     for (id, group) in &mut recovered.groups {
-        group.state.last = group.last();
-        group.state.first = group
-            .entries
-            .front()
-            .map_or(group.state.purged.map_or(0, |purged| purged.index + 1), |(front, _)| front.index);
+        group.set_bounds();
         if let Some((position, _)) = group.entries.iter().find(|(_, place)| place.is_none()) {
             let what = Corruption::Missing { group: *id, index: position.index };
             return Err(LogError::Corrupt { segment: last, offset: recovered.end, what });
@@ -269,9 +322,15 @@ struct Replay {
     done: Recovered,
     batch: u64,
     end: u64,
+    accepts_gaps: bool,
 }
 
 impl Replay {
+    fn is_started(&self, segment: &Segment, window: &mut Window<'_>) -> io::Result<bool> {
+        let first = batch(window, segment, 0)?;
+        Ok(first.is_some_and(|first| first.number > self.batch && matches!(first.records[0].1, RecordBody::Start(_))))
+    }
+
     /// Replays one started segment up to the first batch that is not intact.
     fn segment(&mut self, segment: &Segment, window: &mut Window<'_>) -> Result<(), RecoveryError> {
         let mut offset = 0;
@@ -295,6 +354,9 @@ impl Replay {
     fn start(&self, segment: &Segment, start: SegmentStart) -> Result<(), RecoveryError> {
         if start.version > VERSION {
             return Err(RecoveryError::Version(start.version));
+        }
+        if self.accepts_gaps {
+            return Ok(());
         }
         if start.len > segment.len {
             return Err(RecoveryError::Corrupt(segment.len, Corruption::Short));
@@ -358,17 +420,21 @@ impl Replay {
         Ok(())
     }
 
-    /// If a batch follows the torn one, the log is corrupt. Returns the location of the damage in that case.
-    fn tail(&self, unstarted: &VecDeque<Segment>) -> io::Result<Option<(PathBuf, u64)>> {
+    /// If a batch follows the torn one, the log is corrupt. Returns the location and kind of the damage in that case.
+    fn tail(&self, unstarted: &VecDeque<Segment>) -> io::Result<Option<(PathBuf, u64, Corruption)>> {
         let torn = self.batch + 1;
         if let Some(segment) = self.done.segments.values().next_back()
             && later(&mut Window::new(segment), segment, self.end, torn)?
         {
-            return Ok(Some((segment.path.clone(), self.end)));
+            return Ok(Some((segment.path.clone(), self.end, Corruption::Damaged)));
         }
         for segment in unstarted {
             if later(&mut Window::new(segment), segment, 0, torn)? {
-                return Ok(Some((segment.path.clone(), 0)));
+                let first = &unstarted[0];
+                let is_blank =
+                    Window::new(first).get(0, BLOCK as usize)?.is_none_or(|block| block.iter().all(|byte| *byte == 0));
+                let what = if is_blank { Corruption::Short } else { Corruption::Damaged };
+                return Ok(Some((first.path.clone(), 0, what)));
             }
         }
         Ok(None)

@@ -37,6 +37,21 @@ pub fn generation(name: &str) -> Option<u64> {
     (digits.len() == 16).then(|| u64::from_str_radix(digits, 16).ok()).flatten().filter(|generation| *generation > 0)
 }
 
+/// The names in the log's directory, which may be missing.
+pub fn names(files: &dyn Files, dir: &Path) -> io::Result<Vec<String>> {
+    match files.names(dir) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        names => names,
+    }
+}
+
+/// The generations of the segments in `dir`, oldest first.
+pub fn generations(files: &dyn Files, dir: &Path) -> io::Result<Vec<u64>> {
+    let mut generations: Vec<u64> = names(files, dir)?.iter().filter_map(|name| generation(name)).collect();
+    generations.sort_unstable();
+    Ok(generations)
+}
+
 impl Segment {
     /// Opens an existing segment. It can be written only if `mode` allows that.
     pub fn open(files: &dyn Files, dir: &Path, generation: u64, salt: u64, mode: OpenMode) -> io::Result<Self> {

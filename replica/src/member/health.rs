@@ -5,6 +5,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+/// How the reason begins with which a node is not ready after it has lost a file of its log or index.
+pub const VANISHED_FILE: &str = "vanished file";
+
 /// The health of this node.
 #[derive(Default)]
 pub struct NodeHealth {
@@ -15,6 +18,7 @@ pub struct NodeHealth {
     stopping: AtomicBool,
     disk_full: AtomicBool,
     disk_error: Mutex<Option<String>>,
+    vanished_file: Mutex<Option<String>>,
     slow_sync_us: AtomicU64,
 }
 
@@ -77,11 +81,21 @@ impl NodeHealth {
 
     /// The I/O error that keeps the node from storing new objects, if there is one.
     pub fn disk_error(&self) -> Option<String> {
-        self.disk_error.lock().clone()
+        self.vanished_file().or_else(|| self.disk_error.lock().clone())
     }
 
     pub fn set_disk_error(&self, error: Option<String>) {
         *self.disk_error.lock() = error;
+    }
+
+    /// Describes a file of the log or the index that has vanished, if one has.
+    pub fn vanished_file(&self) -> Option<String> {
+        self.vanished_file.lock().clone()
+    }
+
+    pub fn set_vanished_file(&self, loss: Option<&str>) {
+        *self.vanished_file.lock() = loss.map(|loss| format!("{VANISHED_FILE}: {loss}"));
+        self.notify_peers();
     }
 
     /// The 99th percentile of log sync times in microseconds while the disk is slow, and 0 otherwise.

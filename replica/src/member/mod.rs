@@ -28,7 +28,7 @@ use crate::watchdog::DiskWatchdog;
 use clock::ClusterClock;
 pub use divergence::Divergence;
 pub use groups::Groups;
-pub use health::NodeHealth;
+pub use health::{NodeHealth, VANISHED_FILE};
 
 /// A node's identity, groups and view of the cluster.
 pub struct Member {

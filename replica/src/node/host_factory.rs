@@ -14,10 +14,12 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::frozen::FrozenGroups;
-use super::{Host, NodeConfig, NodeError, NodeIdentity, NodeInner, blob_dir, bootstrap, faults, restore};
+use super::replacement::Loss;
+use super::{Host, NodeConfig, NodeError, NodeIdentity, NodeInner, blob_dir, bootstrap, faults, log_salt, restore};
 use crate::blob::{BlobOptions, BlobStore};
 use crate::file::{Files, NodeSpace};
 use crate::format::Format;
+use crate::index::applied_position;
 use crate::index::engine::Engine;
 use crate::log::{Log, LogOptions};
 
@@ -27,13 +29,38 @@ const REPEAT_INTERVAL: Duration = Duration::from_millis(200);
 /// What a node starts with.
 pub(super) enum Storage {
     Open((Log, BlobStore)),
-    /// The blobs of this node are gone, so its log must not be opened.
-    Replaced(NodeIdentity),
-    /// The same holds while its [former blob disk](super::former_disk) is mounted.
+    /// The node has lost data that it has acknowledged, so it must not run under this identity.
+    Replaced(NodeIdentity, Loss),
+    /// Its log is not opened while its [former blob disk](super::former_disk) is mounted.
     Former,
 }
 
-/// Opens the log and the blob store for one run of the node.
+impl Storage {
+    /// Checks that what was `opened` for a node with an identity is complete.
+    pub async fn of_member(
+        identity: NodeIdentity,
+        opened: Result<(Log, BlobStore), NodeError>,
+        engine: &dyn Engine,
+    ) -> Result<Self, NodeError> {
+        let (log, blobs) = match opened {
+            Err(NodeError::Log(error)) => return Ok(Self::Replaced(identity, Loss::Files(error.loss().ok_or(error)?))),
+            opened => opened?,
+        };
+
+        // A log is purged only as far as the index is durable. An unreadable index is reported when its group starts.
+        let gap = log.groups().into_iter().find_map(|group| {
+            let purged = log.group(group).state().purged?.index;
+            let applied = applied_position(engine, group).ok()?.map_or(0, |applied| applied.index);
+            (applied < purged)
+                .then(|| format!("the index of group {group} ends at entry {applied}, but had reached {purged}"))
+        });
+        let Some(gap) = gap else { return Ok(Self::Open((log, blobs))) };
+        log.close().await;
+        Ok(Self::Replaced(identity, Loss::Files(gap)))
+    }
+}
+
+/// Opens the log and the blob store for one run of the node. A node that has an identity must have a log.
 pub(super) async fn open(
     config: &NodeConfig,
     seams: &Seams,
@@ -45,7 +72,16 @@ pub(super) async fn open(
     // Without blobs on its disk, the log has no reserve but its own.
     let index_disk = blobs.space().ok().and_then(|space| space.index);
     let reserve_bytes = config.log.reserve_bytes.max(index_disk.map_or(0, |disk| NodeSpace::index_reserve(disk.total)));
-    let log = Log::open(files.clone(), config.data.join("log"), LogOptions { reserve_bytes, ..config.log }).await?;
+
+    let data_error = |source| NodeError::Data { path: config.data.clone(), source };
+    let salt = log_salt(&**files, config, seams).map_err(data_error)?;
+    let options = LogOptions { reserve_bytes, salt, ..config.log };
+    let dir = config.data.join("log");
+    let log = if NodeIdentity::exists(&**files, &config.data).map_err(data_error)? {
+        Log::open_existing(files.clone(), dir, options).await?
+    } else {
+        Log::open(files.clone(), dir, options).await?
+    };
     Ok((log, blobs))
 }
 
@@ -75,8 +111,8 @@ impl HostFactory {
         let (mut log, mut blobs) = match storage {
             Storage::Open(opened) => opened,
             Storage::Former => return Ok(()),
-            Storage::Replaced(old) => {
-                Box::pin(self.replace(&old)).await?;
+            Storage::Replaced(old, loss) => {
+                Box::pin(self.replace(&old, &loss)).await?;
                 reopen().await?
             }
         };

@@ -57,6 +57,7 @@ use crate::watchdog::DiskWatchdog;
 
 pub use crate::custody::wanted::RepairLimits;
 pub use crate::format;
+pub use crate::member::VANISHED_FILE;
 pub use crate::task::invite::INVITE;
 pub use audit::SplitStep;
 pub use bootstrap::HELLO;
@@ -79,6 +80,7 @@ use format::{Format, FormatError};
 use former_disk::FormerDisk;
 use host::Host;
 use host_factory::{HostFactory, Storage, open, repeated};
+use replacement::Loss;
 use stamp::IdentityStamp;
 
 /// Why a node cannot start.
@@ -107,6 +109,9 @@ pub enum NodeError {
     /// The old blob disk was mounted again while the node was waiting to be replaced.
     #[error("blobs directory {0}: the node's own disk is mounted again; restart the node")]
     BlobsReturned(PathBuf),
+    /// The log or the index is incomplete, and the node knows of no peer.
+    #[error("this node has lost files ({0}), and has no peer to recover from. {advice}", advice = replacement::ADVICE)]
+    FilesLost(String),
 }
 
 /// A running node. [`stop`](Self::stop) shuts it down gracefully, and dropping it cancels its tasks.
@@ -186,10 +191,19 @@ impl Node {
         let salt = log_salt(&*files, &config, &seams).map_err(data_error)?;
         let config = NodeConfig { log: LogOptions { salt, ..config.log }, ..config };
         let storage = match replaced {
-            Some(old) => Storage::Replaced(old),
+            Some(old) => Storage::Replaced(old, Loss::Blobs),
             None if former_disk.is_some() => Storage::Former,
-            None => Storage::Open(open(&config, &seams, &files, &format).await?),
+            None => {
+                let opened = open(&config, &seams, &files, &format).await;
+                match stamp.identity() {
+                    Some(identity) => Storage::of_member(identity, opened, &*engine).await?,
+                    None => Storage::Open(opened?),
+                }
+            }
         };
+        if matches!(storage, Storage::Replaced(..)) {
+            stamp.forget();
+        }
         let listener = seams
             .net
             .listen(&config.listen)

@@ -1,8 +1,10 @@
-//! A node whose blob disk is new and empty joins its cluster as a new node, like one with an empty data directory.
+//! A node that has lost its blob disk, its index or a part of its log joins its cluster as a new node, like one with an
+//! empty data directory. It keeps any blobs that it has, which need not be fetched again and may be the last intact ones.
 //!
 //! ```text
-//! join ── accepted ──▶ new pair in the data directory ──▶ discard log and index ──▶ new identity ──▶ marker on the disk
-//! ▲ until here, the old disk can be put back            ▲ a crash from here on repeats everything, with another id
+//! join ── accepted ──▶ (new pair) ──▶ discard log and index ──▶ new identity ──▶ new log ──▶ (marker on the new disk)
+//! ▲ until here, what   ▲ a crash from here on repeats everything, with another id
+//!   is lost can be put back
 //! ```
 
 use std::io;
@@ -14,46 +16,77 @@ use tokio::time::{Instant, sleep};
 
 use super::blob_dir::{self, BlobDirState};
 use super::host_factory::HostFactory;
-use super::{NodeError, NodeIdentity, bootstrap};
+use super::{NodeError, NodeIdentity, bootstrap, log_salt};
 use crate::coordinator::join::without_quorum;
 use crate::file;
 use crate::index::engine;
+use crate::log::{Log, LogOptions};
 
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// A node logs what it is waiting for after this long, and then at doubling intervals.
 const REPORT_AFTER: Duration = Duration::from_secs(3);
+/// A node without `peers` waits this long for an invitation, in case its cluster has grown.
+const INVITATION_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// What an operator can do about [`Loss::Files`].
+pub(super) const ADVICE: &str = "Its remaining data is kept. Put the files back and restart it. If they are gone on a \
+    majority of the nodes, run `holdfast salvage` or restore a backup (docs/runbooks.md, \"Log or index files have \
+    vanished\")";
+
+/// What a node has lost.
+#[derive(PartialEq, Eq)]
+pub(super) enum Loss {
+    /// Its blob disk is new and empty.
+    Blobs,
+    /// Files of its log or its index, as described.
+    Files(String),
+}
 
 impl HostFactory {
-    /// Returns when the node has a new identity in the cluster of `old`, and nothing else.
-    pub(super) async fn replace(&self, old: &NodeIdentity) -> Result<(), NodeError> {
+    /// Returns when the node has a new identity in the cluster of `old`, and an empty log and index.
+    pub(super) async fn replace(&self, old: &NodeIdentity, loss: &Loss) -> Result<(), NodeError> {
         let Self { inner, config, seams, files, .. } = self;
-        let identity = self.join_in_place_of(old).await?;
-        self.check_still_empty()?;
-        let marker = blob_dir::begin_pairing(&**files, config, &*seams.random)?;
+        if let Loss::Files(loss) = loss {
+            tracing::error!(loss, "this node has lost files; it does not vote until it has joined as a new node");
+        }
+        let identity = self.join_in_place_of(old, loss).await?;
+        let marker = if *loss == Loss::Blobs {
+            self.check_still_empty()?;
+            Some(blob_dir::begin_pairing(&**files, config, &*seams.random)?)
+        } else {
+            None
+        };
+
         tracing::info!(old = %old.node, new = %identity.node, "joined as a new node; discarding the old log and index");
-        inner.stamp.wait("discarding the log and the index of the replaced blob disk".to_owned());
+        inner.stamp.wait("discarding the old log and index".to_owned());
         let factory = self.clone();
         let discarded = files.lane("discard").run(move || factory.discard()).await;
-        discarded.map_err(|source| NodeError::Data { path: config.data.clone(), source })?;
+        let data_error = |source| NodeError::Data { path: config.data.clone(), source };
+        discarded.map_err(data_error)?;
+
+        // The old identity must never be found with the new log.
         inner.stamp.set(identity)?;
-        Ok(blob_dir::finish_pairing(&**files, &marker)?)
+        let salt = log_salt(&**files, config, seams).map_err(data_error)?;
+        Log::open(files.clone(), config.data.join("log"), LogOptions { salt, ..config.log }).await?.close().await;
+        Ok(marker.map_or(Ok(()), |marker| blob_dir::finish_pairing(&**files, &marker))?)
     }
 
-    async fn join_in_place_of(&self, old: &NodeIdentity) -> Result<NodeIdentity, NodeError> {
+    async fn join_in_place_of(&self, old: &NodeIdentity, loss: &Loss) -> Result<NodeIdentity, NodeError> {
         let request = RequestId(self.seams.random.next_u128());
         let (began, mut report_after) = (Instant::now(), REPORT_AFTER);
         loop {
-            self.check_still_empty()?;
-            let obstacle = match self.try_to_join(old, request).await {
+            match loss {
+                Loss::Blobs => self.check_still_empty()?,
+                Loss::Files(loss) if began.elapsed() >= INVITATION_TIMEOUT && self.is_alone() => {
+                    return Err(NodeError::FilesLost(loss.clone()));
+                }
+                Loss::Files(_) => {}
+            }
+            let obstacle = match self.try_to_join(old, loss, request).await {
                 Ok(identity) => return Ok(identity),
                 Err(obstacle) => obstacle,
             };
-            let why = format!(
-                "blobs directory {} is empty, so this node waits to join as a new one: {obstacle}. Its log and index \
-                 are kept until then, and its old disk can be put back (docs/runbooks.md, \"A node waits with an empty \
-                 blob disk\")",
-                self.config.blob_dir().display()
-            );
+            let why = self.explain_wait(loss, &obstacle);
             if began.elapsed() >= report_after {
                 tracing::warn!(why, "still waiting to join the cluster");
                 report_after *= 2;
@@ -63,14 +96,36 @@ impl HostFactory {
         }
     }
 
+    fn is_alone(&self) -> bool {
+        self.config.peers.iter().all(|(name, _)| *name == self.config.name) && self.inner.stamp.inviters().is_empty()
+    }
+
+    fn explain_wait(&self, loss: &Loss, obstacle: &str) -> String {
+        match loss {
+            Loss::Blobs => format!(
+                "blobs directory {} is empty, so this node waits to join as a new one: {obstacle}. Its log and index \
+                 are kept until then, and its old disk can be put back (docs/runbooks.md, \"A node waits with an empty \
+                 blob disk\")",
+                self.config.blob_dir().display()
+            ),
+            Loss::Files(loss) => {
+                format!("this node has lost files ({loss}), so it waits to join as a new one: {obstacle}. {ADVICE}")
+            }
+        }
+    }
+
     /// Only the node's own cluster can make its log and index dispensable.
-    async fn try_to_join(&self, old: &NodeIdentity, request: RequestId) -> Result<NodeIdentity, String> {
+    async fn try_to_join(&self, old: &NodeIdentity, loss: &Loss, request: RequestId) -> Result<NodeIdentity, String> {
         let Self { inner, config, router, files, .. } = self;
         inner.stamp.inviters().iter().for_each(|address| router.membership().listen_to(address));
         if router.membership().view().cluster() != Some(old.cluster) {
             return Err(format!("no other member of cluster {} responds", old.cluster));
         }
         let mut report = config.join_report(&**files);
+        if *loss != Loss::Blobs {
+            // The blobs of its shards are on this disk already, and need no more room.
+            report.disk_free = report.disk_total;
+        }
         if let Some(disk) = &mut report.index_disk.0 {
             // The old index makes room for the new one.
             disk.free = disk.total.min(disk.free + self.engine.stats().disk_bytes);
@@ -100,10 +155,7 @@ impl HostFactory {
 
     fn discard(&self) -> io::Result<()> {
         let (files, data) = (&*self.files, &self.config.data);
-        let log = data.join("log");
-        files.create_dir_all(&log)?;
-        files.read_dir(&log)?.iter().try_for_each(|segment| files.remove_file(&log.join(&segment.name)))?;
-        files.sync_dir(&log)?;
+        Log::discard(files, &data.join("log"))?;
         // These record how far the workers have got through the old disk.
         ["scrub", "orphans"].iter().try_for_each(|name| file::remove(files, &data.join(name)))?;
         engine::clear(&*self.engine).map_err(io::Error::other)

@@ -14,6 +14,7 @@
 
 mod directories;
 mod import;
+mod incomplete_log;
 mod rebuild;
 mod replicas;
 mod report;
@@ -91,16 +92,18 @@ impl Salvage {
         let before = NodeIdentity::stamped(&*files, &config.data, &config.name)?.ok_or_else(nobodys)?;
         let warning = directories::check_own(&*files, &config)?;
         let salt = log_salt(&*files, &config, seams).map_err(data_error)?;
-        let log = Log::open(files.clone(), config.data.join("log"), LogOptions { salt, ..config.log }).await?;
+        let options = LogOptions { salt, ..config.log };
+        let opened = Log::open_existing(files.clone(), config.data.join("log"), options).await;
+        let own = StoredReplicas::new(files.clone(), &config.data, engine, options, opened)?;
         let blobs = BlobStore::open(files.clone(), config.blob_dir(), seams.clock.clone()).await?;
-        let own = StoredReplicas { data: config.data.clone(), engine, log };
+        let warnings = Mutex::new(own.loss.iter().cloned().collect());
         Ok(Self {
             config,
             seams: seams.clone(),
             files,
             own,
             other_replicas: Vec::new(),
-            warnings: Mutex::default(),
+            warnings,
             blobs,
             others: Vec::new(),
             before,
@@ -219,11 +222,12 @@ impl Salvage {
 
     /// Bootstraps the new cluster. Returns the objects that are lost although this node had a copy of their group.
     /// Nothing is changed unless `preview`, the result of [`look`](Self::look), passes [`SurvivingData::check`].
-    pub async fn found(self, preview: &SurvivingData, lose_coded: bool) -> Result<Vec<LostObject>, SalvageError> {
+    pub async fn found(mut self, preview: &SurvivingData, lose_coded: bool) -> Result<Vec<LostObject>, SalvageError> {
         preview.check(lose_coded)?;
-        let data = &self.config.data;
+        let data = &self.config.data.clone();
         let data_error = |source| SalvageError::Data { path: data.clone(), source };
         file::replace(&*self.files, &salvage_mark(data), self.mark()?.as_bytes()).map_err(data_error)?;
+        self.replace_incomplete_log().await?;
         let pair = || blob_dir::pair_as_found(&*self.files, &self.config, &*self.seams.random);
         pair()?;
 

@@ -50,6 +50,9 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
             }
         }
     }
+    if let Some(reason) = handler.health.vanished_file() {
+        return Err(CallError::Unavailable { reason });
+    }
     // With a full disk, new data is refused before it is proposed. Deletes and other writes that free space continue.
     let logged = match write.new_body() {
         Some(NewBody::Inline(bytes)) => Some(bytes.len() as u64),

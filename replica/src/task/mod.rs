@@ -38,6 +38,7 @@ pub(crate) mod feed;
 pub(crate) mod format;
 pub(crate) mod gc;
 pub(crate) mod hold;
+pub(crate) mod index_files;
 pub(crate) mod invite;
 pub(crate) mod leader_transfer;
 pub(crate) mod leases;

@@ -3,6 +3,7 @@
 //! Writes are not counted, because they also wait for compactions and for free space. The probe finds a disk that takes
 //! none.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -65,6 +66,10 @@ impl Engine for WatchedEngine<dyn Engine> {
 
     fn stored(&self) -> Vec<EngineFile> {
         blocking(|| self.inner.stored())
+    }
+
+    fn vanished_file(&self, turn: usize) -> Option<PathBuf> {
+        blocking(|| self.inner.vanished_file(turn))
     }
 
     fn finish(&self) -> Result<(), EngineError> {

@@ -180,6 +180,10 @@ impl File for WatchedFile {
         self.disk.call(|| self.inner.set_len(len))
     }
 
+    fn has_name(&self, path: &Path) -> io::Result<bool> {
+        self.disk.call(|| self.inner.has_name(path))
+    }
+
     fn len(&self) -> io::Result<u64> {
         let _call = self.disk.calls.enter();
         self.watchdog.workers.run(|| self.inner.len())

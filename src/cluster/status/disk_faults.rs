@@ -1,5 +1,6 @@
 //! The nodes that report a hung disk, an I/O error, vanished files, or a damaged log or index.
 
+use holdfast_replica::node::VANISHED_FILE;
 use holdfast_wire::heartbeat::{DISK_ERROR, DISK_HUNG};
 
 use super::{ClusterStatus, Health, NodeView};
@@ -51,6 +52,17 @@ impl ClusterStatus {
     pub(super) fn diagnose_disk_fault(&mut self, node: &NodeView) -> bool {
         let Some(reason) = &node.not_ready else { return false };
         let name = self.name(node.id);
+        if reason.starts_with(VANISHED_FILE) {
+            let state = if node.alive { "reports" } else { "is down after it reported" };
+            self.problem(Health::Degraded, format!("node {name} {state} a {reason}"));
+            self.todo(format!(
+                "find out what removes files from the data directory of {}. Keep that directory, and stop no node before \
+                 you have read docs/runbooks.md, \"Log or index files have vanished\"",
+                node.name
+            ));
+            return true;
+        }
+
         let problem = if node.has_hung_disk() {
             format!("node {name} counts as down because it has reported a {reason}")
         } else if node.alive && reason.starts_with(DISK_ERROR) {
@@ -97,6 +109,19 @@ mod tests {
         let status = ClusterStatus::of(&view);
         assert_eq!(status.health, Health::Degraded);
         assert!(status.problems[0].ends_with("its index is damaged"), "{:?}", status.problems);
+    }
+
+    #[test]
+    fn a_vanished_file_is_named_even_after_its_node_has_exited() {
+        for age_ms in [0, 60_000] {
+            let mut view = healthy();
+            view.heartbeats[2].0.not_ready = Some(format!("{VANISHED_FILE}: /srv/log/1.log was truncated"));
+            view.heartbeats[2].1 = age_ms;
+
+            let status = ClusterStatus::of(&view);
+            assert_eq!(status.health, Health::Degraded);
+            assert!(status.problems[0].contains("/srv/log/1.log"), "{:?}", status.problems);
+        }
     }
 
     #[test]

@@ -34,7 +34,8 @@ impl PendingChecker {
             if self.horizons.get(&at).is_none_or(|(life, _)| *life != machine.lives) {
                 let applied = custody.groups.iter().map(|(group, shard)| (*group, shard.applied));
                 // A new disk has no files that could be ahead.
-                self.horizons.insert(at, (machine.lives, applied.filter(|_| machine.id.is_some()).collect()));
+                let has_files = machine.id.is_some() || !cluster.blob_files(at).is_empty();
+                self.horizons.insert(at, (machine.lives, applied.filter(|_| has_files).collect()));
             }
         }
         if cluster.now_ms() < self.due_ms {

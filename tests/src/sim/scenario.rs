@@ -39,6 +39,8 @@ pub enum Scenario {
     Members,
     /// A bit of a log flips while its machine is off.
     LogRot,
+    /// A cleanup job removes the open log segments of any number of nodes, and once one of a stopped node.
+    Cleanup,
     /// A replica loses its disk, and others are killed, paused and cut off while it gets everything back.
     Wipe,
     /// The workload runs without faults.
@@ -107,7 +109,7 @@ const SIMPLE: [Scenario; 9] = [
 
 impl Scenario {
     /// All scenarios.
-    pub const ALL: [Self; 39] = [
+    pub const ALL: [Self; 40] = [
         Self::Mixed,
         Self::Kill,
         Self::Power,
@@ -123,6 +125,7 @@ impl Scenario {
         Self::Collect,
         Self::Members,
         Self::LogRot,
+        Self::Cleanup,
         Self::Wipe,
         Self::Calm,
         Self::Clocks,
@@ -166,6 +169,7 @@ impl Scenario {
             Self::Election => vec![Self::Early, Self::Transfer],
             Self::Clocks => vec![Self::Clocks, Self::Clocks, Self::Kill, Self::Partition, Self::Transfer],
             Self::Latent => vec![Self::Latent, Self::Latent, Self::Kill],
+            Self::Cleanup => vec![Self::Cleanup, Self::Cleanup, Self::Kill, Self::Power, Self::Partition],
             Self::Grow => vec![Self::Kill, Self::Partition, Self::Power, Self::Transfer],
             Self::Wipe => vec![Self::Kill, Self::Kill, Self::Partition, Self::Pause],
             Self::Undelete => vec![Self::Kill, Self::Power, Self::Partition, Self::Weather, Self::Transfer],
@@ -310,7 +314,8 @@ impl Scenario {
 
     /// Whether the nodes of a run have the setting `blobs`.
     pub fn has_blob_disks(self, seed: u64) -> bool {
-        let sometimes = matches!(self, Self::Kill | Self::Power | Self::Collect | Self::Wipe | Self::Split);
+        let sometimes =
+            matches!(self, Self::Kill | Self::Power | Self::Collect | Self::Wipe | Self::Split | Self::Cleanup);
         self == Self::Disks || sometimes && seed % 3 == 2
     }
 

@@ -107,6 +107,20 @@ fn blobs_are_coded_moved_and_decoded_again() {
     assert!(trace.contains("the status names it as lost"), "no object was lost at the end");
 }
 
+#[test]
+fn nothing_is_lost_with_the_log_segments_of_running_or_stopped_nodes() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let path = dir.path().join("trace");
+    for (seed, event) in [("1", "The log was saved"), ("2", "restarts without")] {
+        let (sound, text) = sim(&["cleanup", "--seed", seed, "--safety", "1", "--trace", &path.display().to_string()]);
+        assert!(sound, "{text}");
+        assert!(
+            std::fs::read_to_string(&path).expect("a trace was written").contains(event),
+            "the trace lacks `{event}`"
+        );
+    }
+}
+
 /// This seed loses an object unless the voters that stay read their files.
 #[test]
 fn nodes_are_removed_while_files_vanish_and_rot() {

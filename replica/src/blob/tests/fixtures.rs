@@ -163,6 +163,9 @@ impl File for FaultyFile {
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.0.set_len(len)
     }
+    fn has_name(&self, path: &Path) -> io::Result<bool> {
+        self.0.has_name(path)
+    }
     fn len(&self) -> io::Result<u64> {
         self.0.len()
     }

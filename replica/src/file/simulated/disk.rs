@@ -41,6 +41,8 @@ pub(super) struct Inode {
     pub(super) pending: Vec<Change>,
     /// The bytes from before an injected corruption, until the file is written again.
     pub(super) uncorrupted: Option<Arc<Vec<u8>>>,
+    /// What the page cache holds while it hides an injected corruption, until the file is evicted or written.
+    pub(super) cached: Option<Arc<Vec<u8>>>,
     pub(super) modified: u64,
     /// Handles that are open.
     pub(super) open: u32,
@@ -198,6 +200,7 @@ impl Disk {
             }
             let inode = self.inodes.get_mut(&id).expect("listed above");
             inode.open = 0;
+            inode.cached = None;
             inode.current.clone_from(&bytes);
             inode.durable = bytes;
         }

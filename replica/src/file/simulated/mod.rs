@@ -206,6 +206,17 @@ impl SimulatedFiles {
 }
 
 impl SimulatedFiles {
+    /// Lets the page cache keep the bytes that a file had before [`corrupt`](Self::corrupt). Only a read of the device,
+    /// or one after a power cut, finds the damage.
+    pub fn hide_damage(&self, path: &Path) -> io::Result<()> {
+        let (dir, name) = split(path)?;
+        let mut disk = self.disk.lock();
+        let id = *disk.dir(&dir)?.current.get(&name).ok_or_else(not_found)?;
+        let inode = disk.inodes.get_mut(&id).expect("names lead to inodes");
+        inode.cached.clone_from(&inode.uncorrupted);
+        Ok(())
+    }
+
     /// Injects a latent sector error: every read of the file fails with `EIO` until the file is replaced.
     pub fn spoil(&self, path: &Path) -> io::Result<()> {
         let (dir, name) = split(path)?;
@@ -410,6 +421,7 @@ impl SimulatedFile {
             let modified = disk.clock.as_ref().map_or(disk.operations, |clock| clock.unix_millis());
             let inode = disk.inodes.get_mut(&self.inode).expect("open files have inodes");
             (inode.modified, inode.uncorrupted) = (modified, None);
+            inode.cached = None;
             match &change {
                 Change::Write(offset, bytes) => write_at(Arc::make_mut(&mut inode.current), *offset, bytes),
                 Change::Len(len) => set_len(Arc::make_mut(&mut inode.current), *len),
@@ -427,7 +439,8 @@ impl File for SimulatedFile {
             if disk.latent.contains(&self.inode) {
                 return Err(eio());
             }
-            let bytes = &disk.inodes[&self.inode].current;
+            let inode = &disk.inodes[&self.inode];
+            let bytes = inode.cached.as_ref().unwrap_or(&inode.current);
             let rest = bytes.get(offset as usize..).unwrap_or_default();
             let count = rest.len().min(buffer.len());
             buffer[..count].copy_from_slice(&rest[..count]);
@@ -456,6 +469,18 @@ impl File for SimulatedFile {
 
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.change(|_| len, Change::Len(len))
+    }
+
+    fn forget_cached(&self) -> io::Result<()> {
+        self.with(|disk| {
+            disk.inodes.get_mut(&self.inode).expect("open files have inodes").cached = None;
+            Ok(())
+        })
+    }
+
+    fn has_name(&self, path: &Path) -> io::Result<bool> {
+        let (dir, name) = split(path)?;
+        self.with(|disk| Ok(disk.dirs.get(&dir).and_then(|dir| dir.current.get(&name)) == Some(&self.inode)))
     }
 
     fn len(&self) -> io::Result<u64> {

@@ -27,7 +27,7 @@ impl SimulatedFiles {
                     let (id, original) = (disk.next_inode, source.inodes[inode].clone());
                     let durable = original.current.clone();
                     disk.next_inode += 1;
-                    disk.inodes.insert(id, Inode { durable, pending: Vec::new(), open: 0, ..original });
+                    disk.inodes.insert(id, Inode { durable, pending: Vec::new(), cached: None, open: 0, ..original });
                     id
                 });
                 names.insert(name.clone(), copy);

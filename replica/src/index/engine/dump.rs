@@ -158,8 +158,9 @@ pub fn each(
 ) -> Result<u64, EngineError> {
     let damaged = || EngineError(Box::new(CorruptDump(path.to_owned())));
     let file = files.open(path, OpenMode::Read)?;
+    file.forget_cached()?;
     let mut head = [0; HEAD as usize];
-    file.read_exact_at(&mut head, 0).map_err(|_| damaged())?;
+    file.read_direct_at(&mut head, 0).map_err(|_| damaged())?;
     if !head.starts_with(MAGIC) {
         return Err(damaged());
     }
@@ -167,12 +168,12 @@ pub fn each(
     sums.update(&head);
     loop {
         let mut head = [0; 12];
-        file.read_exact_at(&mut head, at).map_err(|_| damaged())?;
+        file.read_direct_at(&mut head, at).map_err(|_| damaged())?;
         let len = u32::from_le_bytes(head[..4].try_into().expect("4 bytes"));
         let sum: [u8; 8] = head[4..].try_into().expect("8 bytes");
         if len == 0 {
             let mut last = [0; 8];
-            file.read_exact_at(&mut last, at + 12).map_err(|_| damaged())?;
+            file.read_direct_at(&mut last, at + 12).map_err(|_| damaged())?;
             sums.update(&sum);
             let whole = u64::from_le_bytes(sum) == rows && u64::from_le_bytes(last) == sums.digest();
             return if whole { Ok(rows) } else { Err(damaged()) };
@@ -181,7 +182,7 @@ pub fn each(
             return Err(damaged());
         }
         let mut frame = vec![0; len as usize];
-        file.read_exact_at(&mut frame, at + 12).map_err(|_| damaged())?;
+        file.read_direct_at(&mut frame, at + 12).map_err(|_| damaged())?;
         if xxh3_64(&frame).to_le_bytes() != sum {
             return Err(damaged());
         }

@@ -8,6 +8,7 @@ mod redis;
 #[cfg(test)]
 mod conformance;
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -144,6 +145,11 @@ pub trait Engine: EngineView + 'static {
     fn stats(&self) -> EngineStats;
     /// The engine's current files, for verification against their checksums. They are kept while the result exists.
     fn stored(&self) -> Vec<EngineFile>;
+    /// Looks up a bounded sample of the engine's files, and returns one that is gone. Consecutive turns cover all of
+    /// them. Blocks.
+    fn vanished_file(&self, _turn: usize) -> Option<PathBuf> {
+        None
+    }
     /// Makes all writes durable before the process exits, without waiting for disk space to be freed.
     fn finish(&self) -> Result<(), EngineError> {
         self.write(Vec::new(), Durability::Synced)

@@ -12,7 +12,8 @@ use crate::file::{Files, PowerCut, SimulatedFiles};
 use crate::log::record::{BLOCK, HEADER, RecordHeader};
 use crate::log::{Corruption, LogEntry, LogError};
 
-const ENTRIES: u64 = 12;
+/// The last of them does not start a segment, which would prove that it was synced.
+const ENTRIES: u64 = 13;
 
 fn expected() -> Vec<LogEntry> {
     (1..=ENTRIES).map(|index| entry(1, index, format!("this is entry number {index}").as_bytes())).collect()
@@ -115,9 +116,7 @@ fn a_file_that_was_cut_short_or_is_gone_is_corruption() {
         for (path, end) in &ends {
             for len in [0, 1, 100, 4096, end - 1, *end] {
                 let outcome = after(&files, path, |bytes| bytes.truncate(len as usize)).await;
-                let last = Some(path) == ends.keys().next_back();
-                // Without its first batch, the last segment looks as if it had never been started.
-                assert!(is_corrupt(&outcome) || (last && len < 4096), "{} at {len}: {outcome:?}", path.display());
+                assert!(is_corrupt(&outcome), "{} at {len}: {outcome:?}", path.display());
             }
         }
         let (first, _) = ends.first_key_value().unwrap();
@@ -152,5 +151,20 @@ fn a_damaged_entry_is_never_served() {
         files.corrupt(&path, |bytes| bytes[to as usize - 1] ^= 1).unwrap();
         let error = group.read(0, 100, None).unwrap_err();
         assert_eq!(error.kind(), std::io::ErrorKind::InvalidData);
+    });
+}
+
+#[test]
+fn a_check_finds_damage_below_the_cache() {
+    run(async {
+        let files = written(true).await;
+        let log = open(&files, small(0)).await.unwrap();
+        let group = log.group(GroupId(1));
+        let (path, _, to) = batches(&files).swap_remove(2);
+        files.corrupt(&path, |bytes| bytes[to as usize - 1] ^= 1).unwrap();
+        files.hide_damage(&path).unwrap();
+
+        assert_eq!(group.read(0, 100, None).unwrap(), expected());
+        assert_eq!(group.reread(0, 1 << 20).unwrap_err().kind(), std::io::ErrorKind::InvalidData);
     });
 }

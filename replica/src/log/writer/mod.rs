@@ -1,6 +1,7 @@
 //! The only task that writes to the log. It takes the pending operations, writes them as one batch, syncs once, and
 //! completes them in order.
 
+mod names;
 mod segments;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -11,15 +12,16 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use holdfast_wire::id::GroupId;
 use holdfast_wire::planted::PlantedBug;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
+use self::names::NamedFile;
 use self::segments::{chore, until};
 use super::group_state::LogGroup;
 use super::queue::{Op, OpKind};
 use super::record::{BLOCK, Encoder, RecordBody, SMALL_RECORD, SegmentStart, VERSION};
 use super::segment::Segment;
 use super::{LiveSegment, LogFailure, LogShared, RecordLocation};
-use crate::file::Lane;
+use crate::file::{Lane, check_in_place};
 
 /// The maximum size of a batch in bytes, unless a single operation is larger.
 const BATCH_BYTES: u64 = 4 << 20;
@@ -74,6 +76,13 @@ pub struct LogWriter {
     /// Recent appends that are still cached: group, last index and size in bytes.
     recent: VecDeque<(Arc<LogGroup>, u64, u64)>,
     recent_bytes: u64,
+    salt: Option<NamedFile>,
+    /// The generation that this writer has recorded as the newest.
+    recorded: u64,
+    /// When the names of all files are checked next.
+    next_check: Instant,
+    /// The operations of the batch that has failed. Their errors end the process, so they wait for a rescue.
+    failed_ops: Vec<Op>,
 }
 
 impl LogWriter {
@@ -139,6 +148,10 @@ impl LogWriter {
             buffer: Vec::new(),
             recent: VecDeque::new(),
             recent_bytes: 0,
+            salt: NamedFile::salt(&shared)?,
+            recorded: 0,
+            next_check: Instant::now(),
+            failed_ops: Vec::new(),
             shared,
         };
         let encoder = writer.encoder(SMALL_RECORD);
@@ -149,9 +162,13 @@ impl LogWriter {
 
     /// Writes until the log is closed or fails.
     pub async fn run(mut self) {
-        if let Err(error) = self.serve().await {
+        if let Err(mut error) = self.serve().await {
+            if error.kind() == io::ErrorKind::NotFound {
+                error = self.rescue(error).await;
+            }
             tracing::error!(%error, dir = %self.shared.dir.display(), "write-ahead log failed; the node will stop");
             let failure = LogFailure::new(&error);
+            self.failed_ops.drain(..).for_each(|op| op.complete(Err(failure.error())));
             self.shared.queue.fail(&failure);
             self.shared.failed.send_replace(Some(failure));
         }
@@ -160,6 +177,9 @@ impl LogWriter {
     async fn serve(&mut self) -> io::Result<()> {
         let shared = self.shared.clone();
         loop {
+            if self.next_check <= Instant::now() {
+                self.check_names().await?;
+            }
             self.poll_chore()?;
             let retry = self.retry;
             tokio::select! {
@@ -171,6 +191,7 @@ impl LogWriter {
                 done = chore(&mut self.chore) => self.end_chore(done)?,
                 () = until(retry) => self.retry = None,
                 () = sleep(IDLE_MARK_DELAY), if !self.marked => self.mark().await?,
+                () = sleep_until(self.next_check), if self.marked => {}
             }
         }
     }
@@ -183,7 +204,7 @@ impl LogWriter {
             // Incomplete segments are harmless, but no file may change once the log can be opened again.
             running.await?;
         }
-        Ok(())
+        self.check_names().await
     }
 
     async fn mark(&mut self) -> io::Result<()> {
@@ -218,8 +239,7 @@ impl LogWriter {
                 Ok(())
             }
             Err(error) => {
-                let failure = LogFailure::new(&error);
-                ops.into_iter().for_each(|op| op.complete(Err(failure.error())));
+                self.failed_ops = ops;
                 Err(error)
             }
         }
@@ -282,19 +302,25 @@ impl LogWriter {
     /// Like [`sync`](Self::sync). Only planted bugs skip the fdatasync.
     async fn sync_or_not(&mut self, encoder: Encoder, durably: bool) -> io::Result<()> {
         let retried = PlantedBug::SyncRetried.is_planted();
-        let (file, end) = (self.current.direct.clone(), self.end);
+        let segment = self.current.clone();
+        let end = self.end;
         let began = Instant::now();
         let work = move || {
             let bytes = encoder.finish();
-            let result = file.write_direct_at(&bytes, end).and_then(|()| match durably {
-                true if retried => file.sync_data().or(Ok(())),
-                true => file.sync_data(),
-                false => Ok(()),
-            });
-            (bytes, result)
+            let Segment { direct: file, path, len, .. } = &*segment;
+            // A truncated spare must not be started, and a write at the very end would hide a truncation.
+            if end == 0 || end + bytes.len() as u64 >= *len {
+                check_in_place(&**file, path, *len)?;
+            }
+            file.write_direct_at(&bytes, end)?;
+            match durably {
+                true if retried => drop(file.sync_data()),
+                true => file.sync_data()?,
+                false => {}
+            }
+            check_in_place(&**file, path, *len).map(|()| bytes)
         };
-        let (bytes, result) = self.lane.run(work).await;
-        result?;
+        let bytes = self.lane.run(work).await?;
         let len = bytes.len() as u64;
         self.end += len;
         self.batch = self.next;
@@ -308,6 +334,9 @@ impl LogWriter {
         let buffer = bytes.into_buffer();
         self.buffer = if buffer.capacity() as u64 > 2 * BATCH_BYTES { Vec::new() } else { buffer };
         let took = began.elapsed();
+        if durably {
+            self.record_newest().await?;
+        }
         let micros = took.as_micros() as u64;
         let mut stats = self.shared.stats.lock();
         stats.syncs += 1;

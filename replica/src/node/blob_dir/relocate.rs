@@ -1,7 +1,7 @@
 //! Moves the blobs of a stopped node to where the setting `blobs` says, or back into the data directory.
 //!
-//! The files are copied and synced, and then one write to the data directory switches over. Until then the node runs
-//! with its old setting, and a repeated move skips what has been copied. The old files are left to the operator.
+//! The files are copied, synced and read back, and then one write to the data directory switches over. Until then the
+//! node runs with its old setting, and a repeated move keeps the intact copies. The old files are left to the operator.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -22,8 +22,6 @@ use crate::node::{IdentityError, NodeConfig, NodeIdentity, Salvage};
 const BATCH: usize = 64;
 /// The bytes that are copied at once.
 const CHUNK: u64 = 1 << 20;
-/// The bytes at the end of a file that are compared. They hold its id, its code, and the sum of its checksums.
-const TAIL: u64 = 4096;
 
 /// Why the blobs were not moved.
 #[derive(Debug, thiserror::Error)]
@@ -185,27 +183,41 @@ impl BlobMove {
                 let mut staged = Vec::new();
                 for DirEntry { name, len, .. } in batch {
                     let (from, to) = (self.from.join(dir).join(name), target.join(name));
-                    if copied.get(name) != Some(len) || !self.ends_alike(&from, &to, *len).map_err(failed(&from))? {
+                    if copied.get(name) != Some(len) || !self.is_copy(&from, &to)? {
                         let part = self.to.join("staging").join(format!("move-{}.part", staged.len()));
-                        staged.push((self.copy(&from, &part, *len)?, part, to));
+                        staged.push((self.copy(&from, &part, *len)?, from, part, to));
                     }
                     progress(*len);
                 }
-                for (file, part, to) in staged {
-                    file.sync_data().and_then(|()| self.files.rename(&part, &to)).map_err(failed(&to))?;
+                for (file, from, part, to) in staged {
+                    file.sync_data().map_err(failed(&to))?;
+                    if !self.is_copy(&from, &part)? {
+                        return Err(failed(&to)(io::Error::other("the disk returns other bytes than were written")));
+                    }
+                    self.files.rename(&part, &to).map_err(failed(&to))?;
                 }
             }
             self.files.sync_dir(&target).map_err(failed(&target))
         })
     }
 
-    /// The node may have run since an earlier attempt, and replaced a fragment with another of the same length.
-    fn ends_alike(&self, one: &Path, other: &Path, len: u64) -> io::Result<bool> {
-        let tail = |path| {
-            let mut bytes = vec![0; len.min(TAIL) as usize];
-            self.files.open(path, OpenMode::Read)?.read_exact_at(&mut bytes, len.saturating_sub(TAIL)).map(|()| bytes)
-        };
-        Ok(tail(one)? == tail(other)?)
+    /// Whether the device has the bytes of `from` at `to`.
+    fn is_copy(&self, from: &Path, to: &Path) -> Result<bool, BlobDirError> {
+        let source = self.files.open(from, OpenMode::Read).map_err(failed(from))?;
+        let target = self.files.open(to, OpenMode::Read).map_err(failed(to))?;
+        target.forget_cached().map_err(failed(to))?;
+
+        let len = source.len().map_err(failed(from))?;
+        for offset in (0..len).step_by(CHUNK as usize) {
+            let mut expected = vec![0; (len - offset).min(CHUNK) as usize];
+            let mut stored = expected.clone();
+            source.read_exact_at(&mut expected, offset).map_err(failed(from))?;
+            target.read_direct_at(&mut stored, offset).map_err(failed(to))?;
+            if stored != expected {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     fn copy(&self, from: &Path, part: &Path, len: u64) -> Result<Arc<dyn File>, BlobDirError> {

@@ -163,6 +163,17 @@ async fn an_interrupted_move_leaves_the_blobs_whole_in_one_place_and_can_be_repe
 }
 
 #[tokio::test]
+async fn a_move_fails_if_the_new_disk_has_other_bytes_than_its_cache() {
+    let (disk, _) = node(None).await;
+    let part = Path::new(HDD).join("staging/move-0.part");
+    let rot = |_| disk.corrupt(&part, |bytes| bytes[4999] ^= 1).and_then(|()| disk.hide_damage(&part)).unwrap();
+
+    let planned = BlobMove::plan(Arc::new(disk.process()), config(Some(HDD))).unwrap().unwrap();
+    assert!(planned.run(&OsRandom, &rot).is_err());
+    assert_whole(&start(&disk, None).await.unwrap()).await;
+}
+
+#[tokio::test]
 async fn a_move_takes_no_disk_that_is_in_use_absent_or_too_small() {
     let (disk, _) = node(None).await;
     let refusal = |to| move_to(&disk, Some(to)).unwrap_err().to_string();

@@ -11,6 +11,7 @@ use crate::task::engine::EngineMonitor;
 use crate::task::feed::{FeedDispatcher, FeedTrimmer};
 use crate::task::format::FormatWorker;
 use crate::task::gc::{GarbageCollector, GcSettings, GcState};
+use crate::task::index_files::IndexFileMonitor;
 use crate::task::invite::Inviter;
 use crate::task::leases::LeaseKeeper;
 use crate::task::lifecycle::LifecycleWorker;
@@ -51,6 +52,7 @@ impl Host {
         workers.spawn(PerGroup::new(groups(), GroupLeaver(hosted.clone())));
         workers.spawn(DirectoryCleaner(hosted.clone()));
         workers.spawn(EngineMonitor::new(member(), health(), hosted.engine.clone()));
+        workers.spawn(IndexFileMonitor::new(health(), hosted.engine.clone(), self.lane.clone()));
         workers.spawn(PerGroup::new(groups(), MembershipWorker::new(erasure(), config.erasure_delay)));
         workers.spawn(ErasureSwitchReader(erasure()));
         workers.spawn(EncodingWorker::new(erasure()));

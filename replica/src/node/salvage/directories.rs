@@ -1,7 +1,6 @@
 //! Finds the blobs and logs that a salvage may use.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use holdfast_wire::id::ClusterId;
 
@@ -9,7 +8,7 @@ use super::SalvageError;
 use crate::blob::marker::PairSide;
 use crate::file::Files;
 use crate::format;
-use crate::log::{Log, LogOptions};
+use crate::log::LogOptions;
 use crate::node::blob_dir::{self, BlobDirError, BlobDirState};
 use crate::node::{NodeConfig, NodeIdentity};
 
@@ -51,16 +50,16 @@ pub fn find_other(files: &dyn Files, dir: &Path) -> Result<(ClusterId, PathBuf),
     }
 }
 
-/// The cluster and the log of another node's data directory.
-pub fn read_log(files: Arc<dyn Files>, data: &Path) -> Result<(ClusterId, Log), SalvageError> {
-    let identity = NodeIdentity::read(&*files, data)?.ok_or_else(|| SalvageError::Nobodys(data.to_owned()))?;
+/// The cluster and the log's options of another node's data directory.
+pub fn log_options(files: &dyn Files, data: &Path) -> Result<(ClusterId, LogOptions), SalvageError> {
+    let identity = NodeIdentity::read(files, data)?.ok_or_else(|| SalvageError::Nobodys(data.to_owned()))?;
     // After an interrupted salvage, its groups would seem newer than all others.
-    NodeIdentity::load(&*files, data, &identity.name)?;
-    format::check_readable(&*files, data, format::NEWEST)?;
+    NodeIdentity::load(files, data, &identity.name)?;
+    format::check_readable(files, data, format::NEWEST)?;
 
     let failed = |source| SalvageError::Data { path: data.to_owned(), source };
     let salt = files.read_whole(&data.join("log.salt")).map_err(failed)?;
     let salt = salt.try_into().map_err(|_| failed(std::io::Error::other("log.salt is damaged")))?;
     let options = LogOptions { salt: u64::from_le_bytes(salt), ..LogOptions::default() };
-    Ok((identity.cluster, Log::open_for_reading(files, data.join("log"), options)?))
+    Ok((identity.cluster, options))
 }

@@ -16,6 +16,7 @@ use crate::file::Files;
 use crate::format::Format;
 use crate::index::engine::Engine;
 use crate::index::{Index, IndexError};
+use crate::log::Log;
 
 /// The replica from which a group is salvaged.
 pub(super) struct NewestReplica<'a> {
@@ -34,9 +35,12 @@ impl Salvage {
         data: &Path,
         engine: Arc<dyn Engine>,
     ) -> Result<(), SalvageError> {
-        let (cluster, log) = directories::read_log(files, data)?;
+        let (cluster, options) = directories::log_options(&*files, data)?;
         self.check_cluster(data, cluster)?;
-        self.other_replicas.push(StoredReplicas { data: data.to_owned(), engine, log });
+        let opened = Log::open_for_reading(files.clone(), data.join("log"), options);
+        let replicas = StoredReplicas::new(files, data, engine, options, opened)?;
+        self.warnings.lock().extend(replicas.loss.clone());
+        self.other_replicas.push(replicas);
         Ok(())
     }
 

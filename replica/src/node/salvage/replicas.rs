@@ -23,6 +23,8 @@ pub(super) struct StoredReplicas {
     pub data: PathBuf,
     pub engine: Arc<dyn Engine>,
     pub log: Log,
+    /// A warning if the log has lost files.
+    pub loss: Option<String>,
 }
 
 impl StoredReplicas {

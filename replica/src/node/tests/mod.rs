@@ -22,6 +22,7 @@ mod joining;
 mod leaving;
 mod life;
 mod listing;
+mod lost_files;
 mod modes;
 mod quiescing;
 mod reads;

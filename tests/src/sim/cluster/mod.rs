@@ -53,7 +53,8 @@ pub struct Cluster {
     /// The blobs that have lost files unnoticed. Only the invariant *last copy* holds for them.
     pub decayed: BTreeSet<BlobId>,
     pub rotten: rot::RottenFiles,
-    /// Machines whose two disks do not belong together, with the id under which their node must not run.
+    /// Machines whose two disks do not belong together or whose log is incomplete, with the id under which their node
+    /// must not run.
     pub unpaired: BTreeMap<usize, NodeId>,
     /// Machines whose volume was replaced since this list was last cleared.
     pub swapped: Vec<usize>,

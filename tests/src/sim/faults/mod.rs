@@ -2,6 +2,7 @@
 //! lose power, but only one replica at a time loses its disk, and only while the others are healthy. With erasure
 //! coding, a blob rots on one machine only, and no scenario has both rot and lost disks.
 
+mod cleanup;
 mod disks;
 mod hang;
 mod split;
@@ -54,6 +55,7 @@ pub struct Adversary {
     /// The number of splits that were under way at the last look.
     splits_seen: usize,
     disk_fault: Option<disks::DiskFault>,
+    cleanup: Option<cleanup::Cleanup>,
     /// No new fault begins while this is set.
     pub holds_off: bool,
     /// The number of injected faults of each kind.
@@ -80,6 +82,7 @@ impl Adversary {
             split_fault: None,
             splits_seen: 0,
             disk_fault: None,
+            cleanup: None,
             holds_off: false,
             installed: 0,
         }
@@ -91,7 +94,7 @@ impl Adversary {
         if self.next_ms == 0 {
             (self.next_ms, self.split_ms) = (now + 300, now + 200);
         }
-        if let Some(event) = self.continue_disk_fault(cluster, now) {
+        if let Some(event) = self.continue_disk_fault(cluster, now).or_else(|| self.end_cleanup(cluster, now)) {
             return Some(event);
         }
         if let Some(at) = self.down.iter().position(|(_, back)| *back <= now) {
@@ -156,6 +159,7 @@ impl Adversary {
             Scenario::Grow if cluster.machines.len() < GROWN => Scenario::Grow,
             Scenario::Absence if self.installed == 0 => Scenario::Absence,
             Scenario::Disks if self.installed == 0 => Scenario::Disks,
+            Scenario::Cleanup if self.installed == 0 => Scenario::Cleanup,
             Scenario::Wipe if self.wiped.is_empty() => Scenario::Wipe,
             of => *self.rng.pick(&of.strikes()),
         };
@@ -166,7 +170,7 @@ impl Adversary {
 
     /// Whether no fault is active.
     pub fn is_idle(&self) -> bool {
-        self.heal_ms.is_none() && self.down.is_empty() && self.disk_fault.is_none()
+        self.heal_ms.is_none() && self.down.is_empty() && self.disk_fault.is_none() && self.cleanup.is_none()
     }
 
     /// Whether a node with a corrupt log is down or starting. It will report the corruption and need an empty disk.
@@ -177,7 +181,9 @@ impl Adversary {
     /// Whether a node is still in an outage that outlasts the upload timeout, or in a fault of its disks. The run waits
     /// for its return.
     pub fn awaits_a_return(&self) -> bool {
-        self.scenario == Scenario::Absence && !self.down.is_empty() || self.disk_fault.is_some()
+        self.scenario == Scenario::Absence && !self.down.is_empty()
+            || self.disk_fault.is_some()
+            || self.cleanup.is_some()
     }
 
     /// Restarts a node that detected a failed sync only after all faults had ended.

@@ -1,13 +1,14 @@
 //! The individual faults.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use holdfast_replica::file::{Files, IoFault};
+use holdfast_replica::file::IoFault;
 use holdfast_wire::heartbeat::RaftRole;
 use holdfast_wire::id::{GroupId, NodeId, RequestId};
 use holdfast_wire::request::{Request, RootRequest};
 use holdfast_wire::service::Body;
 
+use super::cleanup::segments;
 use super::{Adversary, Event, GROWN, leader};
 use crate::sim::cluster::{Cluster, RunState, name};
 use crate::sim::coding::BLOCK;
@@ -36,6 +37,7 @@ impl Adversary {
             | Scenario::Rewind
             | Scenario::Zones => None,
             Scenario::Disks => self.begin_disk_fault(cluster, one, now),
+            Scenario::Cleanup => self.begin_cleanup(cluster, one, now),
             Scenario::Migrate => self.disturb_migration(cluster, now),
             Scenario::Feed => Some(self.disturb_delivery(cluster, now)),
             Scenario::Sites => Some(self.kill_gateway(cluster)),
@@ -318,12 +320,10 @@ impl Adversary {
 
     /// Flips a bit in a log segment that is followed by others, and has therefore certainly been synced.
     fn rot_log(&mut self, cluster: &mut Cluster, at: usize) -> Option<Event> {
-        let (disk, root) = (&cluster.machines[at].disk, Path::new("/data/log"));
-        let mut files: Vec<String> = disk.read_dir(root).ok()?.into_iter().map(|entry| entry.name).collect();
-        files.sort();
+        let mut files = segments(&cluster.machines[at].disk);
         // The newest segments are active or preallocated.
         files.truncate(files.len().saturating_sub(3));
-        let file = root.join(files.last()?);
+        let file = files.pop()?;
         let place = self.rng.next_u64();
         cluster.kill(at);
         let intact = cluster.machines[at].disk.fork();

@@ -29,6 +29,7 @@ const SCRUB_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Clone, Copy, Debug)]
 enum FileDamage {
     Vanished,
+    /// The page cache still has the intact bytes.
     BitFlipped,
     Truncated,
     Unreadable,
@@ -154,7 +155,9 @@ fn damage(cluster: &mut Cluster, at: usize, group: GroupId, blob: BlobId, kind: 
         let directory = path.parent().expect("blobs lie in directories");
         let damaged = match kind {
             FileDamage::Vanished => disk.remove_file(&path).and_then(|()| disk.sync_dir(directory)),
-            FileDamage::BitFlipped => cluster.rotten.corrupt(disk, &path, |bytes| bytes[offset] ^= 1),
+            FileDamage::BitFlipped => {
+                cluster.rotten.corrupt(disk, &path, |bytes| bytes[offset] ^= 1).and_then(|()| disk.hide_damage(&path))
+            }
             FileDamage::Truncated => cluster.rotten.corrupt(disk, &path, |bytes| bytes.truncate(offset)),
             FileDamage::Unreadable => disk.spoil(&path),
         };

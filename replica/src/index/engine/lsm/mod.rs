@@ -22,10 +22,11 @@ mod scan;
 mod seeks;
 mod stored;
 mod throttle;
+mod vanished;
 
 use std::fs::TryLockError;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -146,6 +147,7 @@ impl Lsm {
             TryLockError::WouldBlock => io::Error::new(io::ErrorKind::ResourceBusy, "the index is already in use"),
             TryLockError::Error(error) => error,
         })?;
+        vanished::check_before_opening(&directory.join("tree"))?;
         stored::check(&directory.join("tree"))?;
         let cache = Arc::new(Cache::with_capacity_bytes(options.cache_bytes));
         let numbers = SequenceNumberCounter::default();
@@ -162,7 +164,11 @@ impl Lsm {
             ]))
             .with_kv_separation(Some(separation))
             .with_compaction_filter_factory(Some(pace.clone()))
-            .open()?;
+            .open()
+            .map_err(|error| match error {
+                lsm_tree::Error::Unrecoverable => vanished::incomplete(&directory.join("tree")).into(),
+                other => EngineError::from(other),
+            })?;
         // Start above every sequence number in the tree, and above 0, at which a view sees nothing.
         numbers.fetch_max(tree.get_highest_seqno().map_or(1, |highest| highest + 1));
         let visible = AtomicU64::new(numbers.get());
@@ -297,6 +303,10 @@ impl Engine for Lsm {
 
     fn stored(&self) -> Vec<EngineFile> {
         stored::files(&self.shared.tree)
+    }
+
+    fn vanished_file(&self, turn: usize) -> Option<PathBuf> {
+        vanished::find(&self.shared.tree, turn)
     }
 
     fn opens_files(&self) -> bool {

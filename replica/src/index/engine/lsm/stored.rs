@@ -11,7 +11,7 @@
 //! the disk.
 
 use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use lsm_tree::file::{BLOBS_FOLDER, CURRENT_VERSION_FILE, TABLES_FOLDER};
@@ -19,6 +19,7 @@ use lsm_tree::{AbstractTree, AnyTree};
 use xxhash_rust::xxh3::Xxh3Default;
 
 use super::EngineFile;
+use crate::file::File as _;
 
 /// The size of one read, in bytes.
 const CHUNK: usize = 1 << 20;
@@ -125,7 +126,7 @@ pub fn fork(from: &Path, to: &Path) -> io::Result<()> {
 
 /// Evicts a file from the page cache.
 fn forget(path: &Path) -> io::Result<()> {
-    crate::file::File::forget_cached(&File::open(path)?)
+    File::open(path)?.forget_cached()
 }
 
 fn one(path: PathBuf, checksum: u128, release: impl FnOnce() + Send + 'static) -> EngineFile {
@@ -144,13 +145,16 @@ fn one(path: PathBuf, checksum: u128, release: impl FnOnce() + Send + 'static) -
 }
 
 fn hash(path: &Path) -> io::Result<u128> {
-    let mut file = File::open(path)?;
-    crate::file::File::forget_cached(&file)?;
-    let (mut hasher, mut buffer) = (Xxh3Default::new(), vec![0; CHUNK]);
-    loop {
-        match file.read(&mut buffer)? {
-            0 => return Ok(hasher.digest128()),
-            count => hasher.update(&buffer[..count]),
-        }
+    let file = File::open(path)?;
+    file.forget_cached()?;
+
+    let len = file.len()?;
+    let mut hasher = Xxh3Default::new();
+    let mut buffer = vec![0; CHUNK];
+    for offset in (0..len).step_by(CHUNK) {
+        let chunk = &mut buffer[..(len - offset).min(CHUNK as u64) as usize];
+        file.read_direct_at(chunk, offset)?;
+        hasher.update(chunk);
     }
+    Ok(hasher.digest128())
 }

@@ -403,6 +403,15 @@ impl Engine for RedisEngine {
         vec![EngineFile { name, len, verify: Box::new(verify) }]
     }
 
+    /// Redis has all rows, so the next sync writes a vanished dump again, as does a graceful stop.
+    fn vanished_file(&self, _turn: usize) -> Option<PathBuf> {
+        let RedisShared { files, path, dumped, .. } = &*self.shared;
+        file::is_gone(&**files, path).then(|| {
+            *dumped.lock() = 0;
+            path.clone()
+        })
+    }
+
     fn current_outage(&self) -> Option<EngineOutage> {
         if let Some(lost) = self.shared.lost() {
             return Some(EngineOutage::Lost(lost.to_string()));
