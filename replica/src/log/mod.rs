@@ -136,7 +136,13 @@ fn salt_path(dir: &Path) -> PathBuf {
     dir.with_extension("salt")
 }
 
-type LossListener = Box<dyn Fn(&str) + Send + Sync>;
+/// What a log needs from its node when one of its files has vanished. Both calls may block, and may be repeated.
+pub trait LogOwner: Send + Sync {
+    /// Whether the data directory is still the node's, and not an empty mount point or that of another node.
+    fn has_directory(&self) -> bool;
+    /// Receives a description of the loss before the log fails.
+    fn on_loss(&self, loss: &str);
+}
 
 struct LiveSegment {
     segment: Arc<Segment>,
@@ -157,7 +163,7 @@ struct LogShared {
     /// When a check last found plenty of free disk space.
     plenty: Mutex<Option<Instant>>,
     failed: watch::Sender<Option<LogFailure>>,
-    loss_listener: OnceLock<LossListener>,
+    owner: OnceLock<Arc<dyn LogOwner>>,
 }
 
 /// The free space, beyond the reserve and the segments, that counts as plenty, and how long that result is cached. No
@@ -282,7 +288,7 @@ impl Log {
             plenty: Mutex::default(),
             room: Mutex::default(),
             failed: watch::Sender::new(None),
-            loss_listener: OnceLock::new(),
+            owner: OnceLock::new(),
         });
         let found = writer::RecoveredFiles { spares: recovered.spares, end: recovered.end, batch: recovered.batch };
         (shared, found)
@@ -338,10 +344,9 @@ impl Log {
             || space.free - options.reserve_bytes >= 2 * options.segment_bytes + wanted)
     }
 
-    /// Sets the one function that gets a description if a file of the log vanishes. The log fails only after it has
-    /// returned, and it may block.
-    pub fn set_loss_listener(&self, listener: impl Fn(&str) + Send + Sync + 'static) {
-        self.shared().loss_listener.get_or_init(|| Box::new(listener));
+    /// Sets the owner, once. Without one, the log fails without saving files that have vanished.
+    pub fn set_owner(&self, owner: Arc<dyn LogOwner>) {
+        self.shared().owner.get_or_init(|| owner);
     }
 
     /// Resolves once a write or sync has failed, after which the process must exit. Otherwise it never resolves.

@@ -116,6 +116,13 @@ impl RecoveredGroup {
         while self.entries.back().is_some_and(|(back, _)| back.index >= next) {
             self.entries.pop_back();
         }
+        // A segment that no longer exists has replaced this entry.
+        if let Some((keep, back)) = keep.zip(self.entries.back_mut())
+            && back.0.index == keep.index
+            && back.0 != keep
+        {
+            *back = (keep, None);
+        }
     }
 
     fn purge(&mut self, upto: Position) {

@@ -29,9 +29,9 @@ const REPORT_AFTER: Duration = Duration::from_secs(3);
 const INVITATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What an operator can do about [`Loss::Files`].
-pub(super) const ADVICE: &str = "Its remaining data is kept. Put the files back and restart it. If they are gone on a \
-    majority of the nodes, run `holdfast salvage` or restore a backup (docs/runbooks.md, \"Log or index files have \
-    vanished\")";
+pub(super) const ADVICE: &str = "Its remaining data is kept. If the files were only moved, move them back and restart \
+    it; never use older copies. If they are gone on a majority of the nodes, run `holdfast salvage` or restore a backup \
+    (docs/runbooks.md, \"Log or index files have vanished\")";
 
 /// What a node has lost.
 #[derive(PartialEq, Eq)]

@@ -18,14 +18,12 @@ pub struct IndexFileMonitor {
     health: Arc<NodeHealth>,
     engine: Arc<dyn Engine>,
     lane: Lane,
-    /// Selects the sample. It stays the same while a file of that sample is missing.
-    turn: usize,
     is_reporting: bool,
 }
 
 impl IndexFileMonitor {
     pub fn new(health: Arc<NodeHealth>, engine: Arc<dyn Engine>, lane: Lane) -> Self {
-        Self { health, engine, lane, turn: 0, is_reporting: false }
+        Self { health, engine, lane, is_reporting: false }
     }
 }
 
@@ -38,16 +36,17 @@ impl Worker for IndexFileMonitor {
 
     async fn work(&mut self, activity: &Activity) -> Next {
         let engine = self.engine.clone();
-        let turn = self.turn;
-        let vanished = self.lane.run(move || engine.vanished_file(turn)).await;
+        let vanished = self.lane.run(move || engine.vanished_file()).await;
         let loss = vanished.map(|path| format!("index file {} is missing or empty", path.display()));
-        self.turn += usize::from(loss.is_none());
 
         if loss.is_some() != self.is_reporting {
             self.is_reporting = loss.is_some();
             self.health.set_vanished_file(loss.as_deref());
             if let Some(loss) = loss {
-                tracing::error!(loss, "a file of the index has vanished; this node may be unable to start again");
+                tracing::error!(
+                    loss,
+                    "a file of the index has vanished; this node accepts no writes while it is missing"
+                );
                 activity.failed(loss);
             }
         }

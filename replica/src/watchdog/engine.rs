@@ -68,8 +68,8 @@ impl Engine for WatchedEngine<dyn Engine> {
         blocking(|| self.inner.stored())
     }
 
-    fn vanished_file(&self, turn: usize) -> Option<PathBuf> {
-        blocking(|| self.inner.vanished_file(turn))
+    fn vanished_file(&self) -> Option<PathBuf> {
+        blocking(|| self.inner.vanished_file())
     }
 
     fn finish(&self) -> Result<(), EngineError> {

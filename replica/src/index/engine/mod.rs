@@ -145,9 +145,9 @@ pub trait Engine: EngineView + 'static {
     fn stats(&self) -> EngineStats;
     /// The engine's current files, for verification against their checksums. They are kept while the result exists.
     fn stored(&self) -> Vec<EngineFile>;
-    /// Looks up a bounded sample of the engine's files, and returns one that is gone. Consecutive turns cover all of
+    /// Looks up a bounded sample of the engine's files, and returns one that is gone. Consecutive calls cover all of
     /// them. Blocks.
-    fn vanished_file(&self, _turn: usize) -> Option<PathBuf> {
+    fn vanished_file(&self) -> Option<PathBuf> {
         None
     }
     /// Makes all writes durable before the process exits, without waiting for disk space to be freed.

@@ -7,7 +7,7 @@ use tokio::time::{sleep, timeout};
 
 use super::*;
 use crate::file::{self, Files, OpenMode, PowerCut};
-use crate::log::{newest, segment};
+use crate::log::{LogOwner, newest, segment};
 
 const GROUP: GroupId = GroupId(1);
 /// They fill the segments 1 and 2, and a half of [`NEWEST`].
@@ -46,10 +46,21 @@ impl Mishap {
     }
 }
 
+struct Owner;
+
+impl LogOwner for Owner {
+    fn has_directory(&self) -> bool {
+        true
+    }
+
+    fn on_loss(&self, _: &str) {}
+}
+
 async fn written(entries: u64) -> (SimulatedFiles, Log) {
     let files = SimulatedFiles::new(1);
     file::replace(&files, Path::new("/log.salt"), b"salt").unwrap();
     let log = open(&files, small(0)).await.unwrap();
+    log.set_owner(Arc::new(Owner));
     for index in 1..=entries {
         append(&log.group(GROUP), vec![entry(1, index, b"acknowledged")]).await.unwrap();
     }
@@ -100,7 +111,7 @@ async fn an_idle_or_closing_log_notices_any_vanished_file_and_saves_it() {
             if closes {
                 log.close().await;
             }
-            let error = timeout(Duration::from_secs(2), failed).await.expect("the loss is noticed").to_string();
+            let error = timeout(Duration::from_secs(3), failed).await.expect("the loss is noticed").to_string();
             assert!(error.contains(path.to_str().unwrap()) && files.len_of(&path).is_some(), "{error}");
             assert_eq!(entries_at_start(&files).await, Some(ENTRIES));
         }
@@ -164,4 +175,39 @@ async fn the_remains_of_a_log_continue_an_index_up_to_the_first_gap() {
         assert_eq!(group.state().last, Some(at(1, last)), "without segment {lost}, from {applied}");
         assert_eq!(group.read(0, 100, None).unwrap().len() as u64, last - applied);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rescue_outlasts_a_job_that_removes_one_file_after_another() {
+    let (files, log) = written(ENTRIES).await;
+    for generation in [NEWEST, 1, 2, NEWEST] {
+        Mishap::Removed.strike(&files, generation);
+        sleep(Duration::from_millis(900)).await;
+    }
+
+    timeout(Duration::from_secs(3), log.failed()).await.expect("the loss is noticed");
+    assert_eq!(entries_at_start(&files).await, Some(ENTRIES));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_record_of_the_newest_segment_is_written_again_if_it_vanishes() {
+    let (files, _log) = written(ENTRIES).await;
+    files.remove_file(&newest::path(DIR.as_ref(), NEWEST)).unwrap();
+    sleep(Duration::from_secs(2)).await;
+    assert_eq!(newest::read(&files, DIR.as_ref()).unwrap(), Some(NEWEST));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_loss_of_a_segment_does_not_revive_the_entries_that_it_replaced() {
+    let (files, log) = written(3).await;
+    let group = log.group(GROUP);
+    group.truncate_after(Some(at(1, 1)));
+    for index in 2..=5 {
+        append(&group, vec![entry(2, index, b"newer")]).await.unwrap();
+    }
+    group.truncate_after(Some(at(2, 2)));
+    log.close().await;
+
+    Mishap::Removed.strike(&files, 2);
+    assert_eq!(entries_at_start(&files).await, None);
 }

@@ -20,7 +20,7 @@ use super::group_state::LogGroup;
 use super::queue::{Op, OpKind};
 use super::record::{BLOCK, Encoder, RecordBody, SMALL_RECORD, SegmentStart, VERSION};
 use super::segment::Segment;
-use super::{LiveSegment, LogFailure, LogShared, RecordLocation};
+use super::{LiveSegment, LogFailure, LogShared, RecordLocation, salt_path};
 use crate::file::{Lane, check_in_place};
 
 /// The maximum size of a batch in bytes, unless a single operation is larger.
@@ -77,8 +77,8 @@ pub struct LogWriter {
     recent: VecDeque<(Arc<LogGroup>, u64, u64)>,
     recent_bytes: u64,
     salt: Option<NamedFile>,
-    /// The generation that this writer has recorded as the newest.
-    recorded: u64,
+    /// The file that names the current segment as the newest, once it does.
+    newest: Option<NamedFile>,
     /// When the names of all files are checked next.
     next_check: Instant,
     /// The operations of the batch that has failed. Their errors end the process, so they wait for a rescue.
@@ -148,8 +148,8 @@ impl LogWriter {
             buffer: Vec::new(),
             recent: VecDeque::new(),
             recent_bytes: 0,
-            salt: NamedFile::salt(&shared)?,
-            recorded: 0,
+            salt: NamedFile::open(&*shared.files, salt_path(&shared.dir))?,
+            newest: None,
             next_check: Instant::now(),
             failed_ops: Vec::new(),
             shared,
@@ -327,6 +327,7 @@ impl LogWriter {
         self.next += 1;
         if self.start.take().is_some() {
             self.started = self.batch;
+            self.newest = None;
             let held = LiveSegment { segment: self.current.clone(), live: 0 };
             self.shared.segments.lock().insert(self.current.generation, held);
         }
@@ -334,9 +335,7 @@ impl LogWriter {
         let buffer = bytes.into_buffer();
         self.buffer = if buffer.capacity() as u64 > 2 * BATCH_BYTES { Vec::new() } else { buffer };
         let took = began.elapsed();
-        if durably {
-            self.record_newest().await?;
-        }
+        self.record_newest().await?;
         let micros = took.as_micros() as u64;
         let mut stats = self.shared.stats.lock();
         stats.syncs += 1;

@@ -3,6 +3,7 @@
 mod groups;
 mod hosted;
 mod leaving;
+mod log_owner;
 mod metrics;
 mod rollback_check;
 mod split_child;
@@ -208,6 +209,7 @@ impl Host {
     /// Starts the groups and then the workers. Returns when the node is stopped.
     pub async fn run(&self) {
         let (hosted, workers) = (&self.hosted, &self.handler.workers);
+        hosted.log.set_owner(Arc::new(log_owner::OwningNode::of(self)));
         if let Err(error) = self.handler.divergence.load() {
             hosted.health.fail(format!("cannot read the file `diverged` in {}: {error}", self.config.data.display()));
             return;
@@ -224,7 +226,6 @@ impl Host {
         if !rollback.check(&opened).await {
             return;
         }
-        self.report_lost_log_files();
         let (log_failed, health) = (hosted.log.failed(), hosted.health.clone());
         hosted.spawn(&hosted.stop, async move { health.fail(log_failed.await.to_string()) });
         if self.blobs().separate_dir().is_some() {
@@ -249,18 +250,6 @@ impl Host {
         // Only after the log's groups have started: a newer map may list shards that those have yet to split off.
         self.spawn_workers(rollback);
         workers.run(starter).await;
-    }
-
-    fn report_lost_log_files(&self) {
-        let health = self.hosted.health.clone();
-        let engine = Arc::downgrade(&self.hosted.engine);
-        self.hosted.log.set_loss_listener(move |loss| {
-            health.set_vanished_file(Some(loss));
-            // If the logs of all nodes were truncated, a salvage finds the applied entries only in the index.
-            if let Some(Err(error)) = engine.upgrade().map(|engine| engine.finish()) {
-                tracing::error!(%error, "failed to flush the index after files of the log had vanished");
-            }
-        });
     }
 
     /// Announces a graceful shutdown and transfers every leadership, for at most two seconds.

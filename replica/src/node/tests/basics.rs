@@ -115,6 +115,8 @@ async fn groups_begin_although_whoever_should_begin_them_lost_its_disk_after_it_
         let identity = NodeIdentity { node: nodes[at].id, name: name(at), ..first.clone() };
         let disk = cluster.disks[at].process();
         disk.create_dir_all("/data".as_ref()).unwrap();
+        crate::file::replace(&disk, "/data/log.salt".as_ref(), &founder.log.salt.to_le_bytes()).unwrap();
+        crate::log::Log::open(Arc::new(disk.clone()), "/data/log".into(), founder.log).await.unwrap().close().await;
         identity.save(&disk, "/data".as_ref()).unwrap();
         cluster.start_node(at).await;
     }

@@ -45,6 +45,7 @@ async fn failure(cluster: &Cluster, at: usize) -> String {
 async fn a_cleanup_of_all_logs_stops_the_nodes_and_loses_nothing() {
     let (mut cluster, bucket) = with_objects(3, NodeConfig::default()).await;
     cluster.disks.iter().for_each(remove_log);
+    cluster.disks[0].remove_file(Path::new("/data/log.salt")).unwrap();
     for at in 0..3 {
         assert!(failure(&cluster, at).await.contains("The log was saved"));
         assert!(cluster.reason(at).starts_with(VANISHED_FILE));
@@ -117,4 +118,12 @@ async fn a_single_node_with_a_truncated_log_keeps_its_data_for_a_salvage() {
     cluster.salvage(0).await;
     cluster.start_node(0).await;
     assert_objects(&cluster, 0, bucket).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_log_is_copied_to_the_mount_point_of_an_unmounted_disk() {
+    let cluster = Cluster::start(1, NodeConfig::default()).await;
+    cluster.disks[0].unmount(Path::new("/data"));
+    assert!(failure(&cluster, 0).await.contains("unmounted"));
+    assert!(cluster.disks[0].names(Path::new("/data/log")).is_err());
 }

@@ -10,7 +10,7 @@ use crate::sim::cluster::{Cluster, name};
 
 const LOG: &str = "/data/log";
 /// The time within which a node must have noticed the removal, saved its log and exited.
-const NOTICED_MS: u64 = 1500;
+const NOTICED_MS: u64 = 2500;
 
 /// A removal of open segments that the file systems have yet to commit.
 pub(super) struct Cleanup {

@@ -73,6 +73,7 @@ impl Default for LsmOptions {
 pub struct Lsm {
     shared: Arc<LsmShared>,
     upkeep: Compactor,
+    sampler: Mutex<vanished::FileSampler>,
     buffer_bytes: u64,
     /// Held for as long as the tree is open.
     _lock: FileLock,
@@ -190,7 +191,13 @@ impl Lsm {
         });
         pace.follow(&shared);
         let upkeep = Compactor::start(shared.clone())?;
-        Ok(Self { shared, upkeep, buffer_bytes: options.buffer_bytes.max(64 << 10), _lock: lock })
+        Ok(Self {
+            shared,
+            upkeep,
+            sampler: Mutex::default(),
+            buffer_bytes: options.buffer_bytes.max(64 << 10),
+            _lock: lock,
+        })
     }
 
     /// Opens the state of the stopped tree in `original`, which is only read. Changes go to the new directory `scratch`.
@@ -305,8 +312,8 @@ impl Engine for Lsm {
         stored::files(&self.shared.tree)
     }
 
-    fn vanished_file(&self, turn: usize) -> Option<PathBuf> {
-        vanished::find(&self.shared.tree, turn)
+    fn vanished_file(&self) -> Option<PathBuf> {
+        self.sampler.lock().find(&self.shared.tree)
     }
 
     fn opens_files(&self) -> bool {

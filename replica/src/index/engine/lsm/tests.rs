@@ -243,7 +243,7 @@ fn rows_of(engine: &Lsm) -> Result<Vec<(Bytes, Bytes)>, EngineError> {
     KeySpace::ALL.into_iter().flat_map(|space| engine.range(space, b"", b"")).collect()
 }
 
-fn files_under(directory: &Path) -> Vec<std::path::PathBuf> {
+fn files_under(directory: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in std::fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
@@ -313,7 +313,7 @@ fn a_flipped_bit_is_an_error_or_changes_nothing_but_never_another_row() {
 fn pieces(engine: &Lsm) -> (usize, bool) {
     let tree = engine.shared.tree.tree_config().path.clone();
     let there: BTreeSet<_> = ["tables", "blobs"].iter().flat_map(|part| files_under(&tree.join(part))).collect();
-    let named = engine.stored().into_iter().map(|file| std::path::PathBuf::from(file.name)).collect();
+    let named = engine.stored().into_iter().map(|file| PathBuf::from(file.name)).collect();
     (there.len(), there.is_subset(&named))
 }
 
@@ -327,7 +327,7 @@ fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
 
 /// Simulates a full disk for the tree's next version, even if a compaction is running. Removing the returned path ends
 /// the simulation.
-fn no_room(engine: &Lsm) -> std::path::PathBuf {
+fn no_room(engine: &Lsm) -> PathBuf {
     let next =
         || engine.shared.tree.tree_config().path.join(format!("v{}", engine.shared.tree.current_version().id() + 1));
     loop {

@@ -12,16 +12,27 @@ use crate::file::{RealFiles, is_gone};
 /// The number of tables and value files that one turn looks up.
 const SAMPLE: usize = 128;
 
-/// Looks up the current version, and the files whose `turn` it is.
-pub fn find(tree: &AnyTree, turn: usize) -> Option<PathBuf> {
-    // No file of a version is deleted while that is held.
-    let version = tree.current_version();
-    let tables = version.iter_tables().map(|table| table.path.as_path());
-    let paths: Vec<&Path> = tables.chain(version.blob_files.iter().map(|file| file.path())).collect();
-    let sample = paths.chunks(SAMPLE).nth(turn % paths.len().div_ceil(SAMPLE).max(1)).unwrap_or_default();
+#[derive(Default)]
+pub struct FileSampler {
+    turn: usize,
+    /// It is part of every sample until it is back, or the tree no longer needs it.
+    vanished: Option<PathBuf>,
+}
 
-    let vanished = sample.iter().find(|path| is_gone(&RealFiles, path)).map(|path| path.to_path_buf());
-    vanished.or_else(|| find_in_version(&tree.tree_config().path))
+impl FileSampler {
+    /// Looks up the current version, and the files whose turn it is.
+    pub fn find(&mut self, tree: &AnyTree) -> Option<PathBuf> {
+        // No file of a version is deleted while that is held.
+        let version = tree.current_version();
+        let tables = version.iter_tables().map(|table| table.path.as_path());
+        let paths: Vec<&Path> = tables.chain(version.blob_files.iter().map(|file| file.path())).collect();
+
+        self.turn = (self.turn + 1) % paths.len().div_ceil(SAMPLE).max(1);
+        let known = self.vanished.as_deref().filter(|path| paths.contains(path));
+        let mut sample = known.into_iter().chain(paths.iter().copied().skip(self.turn * SAMPLE).take(SAMPLE));
+        self.vanished = sample.find(|path| is_gone(&RealFiles, path)).map(Path::to_owned);
+        self.vanished.clone().or_else(|| find_in_version(&tree.tree_config().path))
+    }
 }
 
 fn find_in_version(folder: &Path) -> Option<PathBuf> {
@@ -49,7 +60,8 @@ pub fn check_before_opening(folder: &Path) -> io::Result<()> {
 
 pub fn incomplete(folder: &Path) -> io::Error {
     io::Error::other(format!(
-        "files in {} are missing, renamed or damaged. Put them back, or replace this node (docs/runbooks.md, \"Log or \
+        "files in {} are missing, renamed or damaged. Move them back, or move the folder `index` aside and start \
+         this node, which then rebuilds it from its log or its peers (docs/runbooks.md, \"Log or \
          index files have vanished\")",
         folder.display()
     ))
@@ -69,15 +81,15 @@ mod tests {
             let body = Mutation::Put(KeySpace::Bodies, vec![1], vec![7; 5003].into());
             engine.write(vec![body], Durability::Synced).unwrap();
             engine.upkeep.stop();
-            assert_eq!(engine.vanished_file(0), None);
+            assert_eq!(engine.vanished_file(), None);
 
             let folder = directory.path().join("tree");
             let path = folder.join(name.replace("vN", &format!("v{}", stored::current(&folder).unwrap().version)));
             std::fs::rename(&path, directory.path().join("elsewhere")).unwrap();
-            assert!(engine.vanished_file(7).is_some_and(|file| file.starts_with(&path)), "{name}");
+            assert!(engine.vanished_file().is_some_and(|file| file.starts_with(&path)), "{name}");
 
             drop(engine);
-            assert!(open().is_err_and(|error| error.to_string().contains("replace this node")), "{name}");
+            assert!(open().is_err_and(|error| error.to_string().contains("this node")), "{name}");
         }
     }
 }

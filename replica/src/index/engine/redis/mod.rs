@@ -403,13 +403,18 @@ impl Engine for RedisEngine {
         vec![EngineFile { name, len, verify: Box::new(verify) }]
     }
 
-    /// Redis has all rows, so the next sync writes a vanished dump again, as does a graceful stop.
-    fn vanished_file(&self, _turn: usize) -> Option<PathBuf> {
+    /// Writes a vanished dump again at once, because a start without it would discard the rows in Redis.
+    fn vanished_file(&self) -> Option<PathBuf> {
         let RedisShared { files, path, dumped, .. } = &*self.shared;
-        file::is_gone(&**files, path).then(|| {
-            *dumped.lock() = 0;
-            path.clone()
-        })
+        if !file::is_gone(&**files, path) {
+            return None;
+        }
+
+        *dumped.lock() = 0;
+        if let Err(error) = self.finish() {
+            tracing::warn!(%error, "failed to write the vanished index dump again; will retry");
+        }
+        Some(path.clone())
     }
 
     fn current_outage(&self) -> Option<EngineOutage> {

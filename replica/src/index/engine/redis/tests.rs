@@ -83,6 +83,18 @@ fn a_next_life_finds_the_rows_again_or_those_of_the_dump_after_a_flush() {
 }
 
 #[test]
+fn a_vanished_dump_is_reported_and_written_again() {
+    let server = RedisServer::start();
+    let data = tempfile::tempdir().unwrap();
+    let engine = open(&server, data.path(), 1).unwrap();
+    engine.write(vec![put("a", "1")], Durability::Synced).unwrap();
+
+    RealFiles.remove_file(&dump_path(data.path())).unwrap();
+    assert_eq!(engine.vanished_file(), Some(dump_path(data.path())));
+    assert_eq!(engine.vanished_file(), None);
+}
+
+#[test]
 fn a_dump_holds_all_of_one_moment_while_writers_go_on() {
     let (server, data) = (RedisServer::start(), tempfile::tempdir().unwrap());
     let engine = open(&server, data.path(), 1).unwrap();
