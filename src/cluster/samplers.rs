@@ -93,7 +93,9 @@ impl Worker for ZoneSampler {
             tracing::debug!(%error, "failed to fetch the zones of the nodes; will retry");
             activity.failed(error);
         }
-        cluster.since.lock().adopt_plan(plan.unwrap_or_default());
+        let plan = plan.unwrap_or_default();
+        cluster.router.membership().learn_domains(plan.known_domains());
+        cluster.since.lock().adopt_plan(plan);
         Next::Interval
     }
 }

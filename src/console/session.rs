@@ -15,7 +15,7 @@ use holdfast_gateway::call::CallerIdentity;
 use holdfast_gateway::sts::federated_user::FederatedUser;
 use holdfast_wire::encryption::secrets::Seal;
 use holdfast_wire::seam::Random;
-use http::{HeaderMap, header};
+use http::{HeaderMap, StatusCode, header};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
@@ -213,7 +213,7 @@ impl ConsoleSessions {
         let claims: CookieClaims = cookies(headers, name).find_map(|cookie| self.opened(COOKIE, cookie))?;
         let replaced =
             matches!(&claims.via, SignInMethod::Proxy(user) if self.proxy_user(headers).as_ref() != Some(user));
-        if replaced || self.keyring.now_ms() >= claims.until_ms {
+        if replaced || self.keyring.clock().bounds().latest_ms >= claims.until_ms {
             return None;
         }
         let with = SigningIdentity { access_key: &claims.access_key, token: claims.token.as_deref() };
@@ -260,6 +260,14 @@ impl ConsoleSessions {
     pub fn opened<T: for<'a> Deserialize<'a>>(&self, purpose: &[u8], text: &str) -> Option<T> {
         let sealed = URL_SAFE_NO_PAD.decode(text).ok()?;
         postcard::from_bytes(&self.seal.open(purpose, &sealed).ok()?).ok()
+    }
+
+    /// Fails while the time is in doubt, because a new session or link could outlive its limit.
+    pub fn check_time(&self) -> Result<(), ConsoleError> {
+        match self.keyring.clock().doubt() {
+            Some(_) => Err(ConsoleError(StatusCode::SERVICE_UNAVAILABLE, sts::StsError::TimeInDoubt.to_string())),
+            None => Ok(()),
+        }
     }
 
     /// Unix milliseconds.

@@ -43,6 +43,7 @@ pub async fn link(
             "this object cannot be shared by link, because browsers normalize the . or .. segments in its key",
         ));
     }
+    sessions.check_time()?;
     let named = (&*bucket, &*key, version.as_deref());
     let url = signer.link(endpoint, named, seconds, session.with()).await.map_err(|_| ConsoleError::busy())?;
     let (wished_ms, key_ends_ms) =

@@ -98,6 +98,7 @@ impl ConsoleInner {
     }
 
     async fn check(&self, call: &ConsoleCall<'_>, proof: SignInProof) -> Result<Response<HttpBody>, ConsoleError> {
+        self.sessions.check_time()?;
         let now_ms = self.sessions.now_ms();
         match proof {
             SignInProof::Key(given) => {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use holdfast_cluster::membership::time::ClusterClock;
 use holdfast_cluster::router::Router;
 use holdfast_cluster::worker::Workers;
 use holdfast_gateway::assembly::{AssembledGateway, GatewaySettings, assemble};
@@ -125,6 +126,7 @@ pub fn serve_websites(config: &Config, server: &Gateway, service: &S3Service, li
 pub struct GatewayParts<'a> {
     pub router: &'a Router,
     pub seams: &'a Seams,
+    pub clock: Arc<ClusterClock>,
     pub workers: &'a Workers,
     pub keys: &'a MasterKeys,
     pub providers: OidcNets,
@@ -146,6 +148,7 @@ pub async fn start(
     let GatewayParts {
         router,
         seams,
+        clock,
         workers,
         keys,
         providers,
@@ -194,7 +197,8 @@ pub async fn start(
         });
     let view = router.clone();
     let readiness: Readiness = Arc::new(move || {
-        let reasons = ops::not_ready(view.view().as_deref(), &[], false);
+        let mut reasons = ops::not_ready(view.view().as_deref(), &[], false);
+        reasons.extend(clock.own_error());
         if reasons.is_empty() { Ok(()) } else { Err(reasons.join("; ")) }
     });
     let settings = GatewaySettings {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::balance::FailureDomain;
 use crate::id::{ClusterId, GroupId, NodeId};
 use crate::placement::ShardMap;
 use crate::shared_list::SharedList;
@@ -148,6 +149,9 @@ pub struct Heartbeat {
     /// releases.
     #[serde(skip)]
     pub cluster_format: Option<u8>,
+    /// The node's failure domain, if it names a machine. Sent last, so it is `None` for older releases.
+    #[serde(skip)]
+    pub domain: Option<FailureDomain>,
 }
 
 /// What a node knows about its files beyond the status of its groups.

@@ -9,6 +9,7 @@ mod holders;
 mod link;
 mod shards;
 mod slow_voters;
+pub mod time;
 mod view;
 
 use std::collections::BTreeMap;
@@ -18,6 +19,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use futures::StreamExt;
 use holdfast_wire::backoff::{Backoff, jitter};
+use holdfast_wire::balance::FailureDomain;
 use holdfast_wire::heartbeat::Heartbeat;
 use holdfast_wire::id::{ClusterId, NodeId};
 use holdfast_wire::seam::Seams;
@@ -150,7 +152,7 @@ impl Membership {
     /// # Errors
     /// Fails if the heartbeat does not belong to this cluster.
     pub fn hear(&self, heartbeat: Heartbeat, source: HeartbeatSource, at: Instant) -> Result<(), ForeignHeartbeat> {
-        self.shared.apply_heartbeat(heartbeat, source, at)?;
+        self.shared.apply_heartbeat(heartbeat, source, at, at)?;
         self.retry_now();
         Ok(())
     }
@@ -167,6 +169,11 @@ impl Membership {
         self.shared.view.store(Arc::new(next));
         drop(listening);
         self.shared.changed.send_modify(|count| *count += 1);
+    }
+
+    /// Records the failure domains of the nodes, by which their clocks are counted.
+    pub fn learn_domains(&self, domains: impl IntoIterator<Item = (NodeId, FailureDomain)>) {
+        self.shared.edit_view(|view| Arc::make_mut(&mut view.domains).extend(domains));
     }
 
     /// Cancels all subscriptions, even if other references exist. The last view remains available.
@@ -227,6 +234,8 @@ impl MembershipShared {
                 self.dial.dial(PeerTarget { address: address.to_string(), cluster, node: None })
             }
         };
+        let requested = Instant::now();
+        let mut measured_at = requested;
         let mut heartbeats = service.heartbeats();
         let (mut heard, mut is_removed) = (None, false);
         while let Some(heartbeat) = heartbeats.next().await {
@@ -234,8 +243,14 @@ impl MembershipShared {
                 break;
             }
             let (node, runs_groups) = (heartbeat.node.id, !heartbeat.groups.is_empty());
-            match self.apply_heartbeat(heartbeat, source.clone(), Instant::now()) {
-                Ok(()) => heard = Some(BACKOFF.delay()),
+            match self.apply_heartbeat(heartbeat, source.clone(), requested, Instant::now()) {
+                Ok(is_clock_read) => {
+                    heard = Some(BACKOFF.delay());
+                    if !is_clock_read && measured_at.elapsed() >= time::DELAY_MAX {
+                        measured_at = Instant::now();
+                        self.tasks.spawn(self.clone().measure_clock(service.clone()));
+                    }
+                }
                 // A replica that has just started sends its identity later on the same stream.
                 Err(ForeignHeartbeat::Nobody) => heard = Some(BACKOFF.delay()),
                 Err(error @ ForeignHeartbeat::OtherCluster(_)) => {
@@ -261,16 +276,44 @@ impl MembershipShared {
         heard
     }
 
+    /// Reads a node's clock from the first heartbeat of a new stream, which is not older than the request.
+    async fn measure_clock(self: Arc<Self>, service: Arc<dyn Service>) {
+        let requested = Instant::now();
+        let mut heartbeats = service.heartbeats();
+        let first = tokio::time::timeout(time::DELAY_MAX, heartbeats.next());
+        let Some(Ok(Some(heartbeat))) = self.stop.run_until_cancelled(first).await else { return };
+
+        self.edit_view(|view| {
+            if view.cluster() == Some(heartbeat.cluster) {
+                let own_ms = self.seams.clock.unix_millis();
+                view.read_clock(heartbeat.node.id, heartbeat.clock_ms, own_ms, requested, Instant::now());
+            }
+        });
+    }
+
+    /// Makes a change for which no request waits.
+    fn edit_view(&self, edit: impl FnOnce(&mut MembershipView)) {
+        let _listening = self.listening.lock();
+        let mut next = MembershipView::clone(&self.view.load());
+        edit(&mut next);
+        self.view.store(Arc::new(next));
+    }
+
+    /// Returns the result of [`MembershipView::read_clock`].
     fn apply_heartbeat(
         self: &Arc<Self>,
         heartbeat: Heartbeat,
         source: HeartbeatSource,
+        requested: Instant,
         at: Instant,
-    ) -> Result<(), ForeignHeartbeat> {
+    ) -> Result<bool, ForeignHeartbeat> {
         let mut listening = self.listening.lock();
         let view = self.view.load();
         let mut link = |cluster, node, source: &HeartbeatSource| self.link(cluster, node, source);
-        let (next, material) = view.after(heartbeat, source, at, &mut link)?;
+        let sender = heartbeat.node.id;
+        let clock_ms = heartbeat.clock_ms;
+        let (mut next, material) = view.after(heartbeat, source, at, &mut link)?;
+        let is_clock_read = next.read_clock(sender, clock_ms, self.seams.clock.unix_millis(), requested, at);
         let layout_changed = !Arc::ptr_eq(next.layout(), view.layout());
         let next = Arc::new(next);
         self.view.store(next.clone());
@@ -281,7 +324,7 @@ impl MembershipShared {
         if material {
             self.changed.send_modify(|count| *count += 1);
         }
-        Ok(())
+        Ok(is_clock_read)
     }
 
     fn mark_source_lost(&self, source: &HeartbeatSource) {

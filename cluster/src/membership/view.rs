@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_wire::heartbeat::{ClusterView, GroupStatus, Heartbeat, Layout, Load, RaftRole};
+use holdfast_wire::balance::FailureDomain;
+use holdfast_wire::heartbeat::{CLOCK_UNKNOWN, ClusterView, GroupStatus, Heartbeat, Layout, Load, RaftRole};
 use holdfast_wire::id::{ClusterId, GroupId, NodeId};
 use holdfast_wire::placement::ShardMap;
 use holdfast_wire::split::Split;
@@ -14,6 +15,7 @@ use tokio::time::Instant;
 
 use super::link::NodeLink;
 use super::shards::Shards;
+use super::time::ClockReading;
 use crate::balance::{self, AvailabilityTier, Candidate};
 
 /// A node that sends no heartbeat for this long is suspected to be down.
@@ -60,6 +62,7 @@ pub struct KnownNode {
     link_lost: bool,
     /// Whether the layout lists the node.
     pub(super) listed: bool,
+    pub(super) clock: Option<ClockReading>,
 }
 
 impl KnownNode {
@@ -82,6 +85,8 @@ pub struct MembershipView {
     nodes: BTreeMap<NodeId, KnownNode>,
     shards: Arc<Shards>,
     leaders: Arc<BTreeMap<GroupId, Leader>>,
+    /// The failure domains according to the root leader, which also knows nodes that are down or have an older release.
+    pub(super) domains: Arc<BTreeMap<NodeId, FailureDomain>>,
 }
 
 /// Why a heartbeat does not belong to this cluster.
@@ -238,14 +243,19 @@ impl MembershipView {
         candidates.collect()
     }
 
-    /// The view as reported to operators; `None` before the first heartbeat.
+    /// The view as reported to operators; `None` before the first heartbeat. Each heartbeat shows the node's clock at
+    /// its arrival, so that a late one does not look like a clock that is behind.
     pub fn report(&self, now: Instant) -> Option<ClusterView> {
-        let age = |heard: &LastHeartbeat| now.duration_since(heard.at).as_millis() as u64;
-        let heard = self.nodes.values().filter_map(|node| node.heard.as_ref());
+        let heartbeats = self.nodes.values().filter_map(|node| {
+            let heard = node.heard.as_ref()?;
+            let age_ms = now.duration_since(heard.at).as_millis() as u64;
+            let clock_ms = node.clock.map_or(CLOCK_UNKNOWN, |clock| clock.shown_at(now).unix_ms.saturating_sub(age_ms));
+            Some((Heartbeat { clock_ms, ..Heartbeat::clone(&heard.heartbeat) }, age_ms))
+        });
         Some(ClusterView {
             cluster: self.cluster?,
             layout: Layout::clone(&self.layout),
-            heartbeats: heard.map(|heard| ((*heard.heartbeat).clone(), age(heard))).collect(),
+            heartbeats: heartbeats.collect(),
         })
     }
 
@@ -307,10 +317,11 @@ impl MembershipView {
         }
         let same_node = said_before.is_some_and(|said| said.node == heartbeat.node);
         let listed = before.is_some_and(|node| node.listed);
+        let clock = before.and_then(|node| node.clock);
         let is_alive = !heartbeat.has_hung_disk();
         let at = if is_alive { now } else { last_sign_of_life(before, now) };
         let heard = LastHeartbeat { heartbeat: Arc::new(heartbeat), at, lost: false, source };
-        next.nodes.insert(id, KnownNode { link: own, heard: Some(heard), link_lost, listed });
+        next.nodes.insert(id, KnownNode { link: own, heard: Some(heard), link_lost, listed, clock });
         if newer {
             next.nodes.values_mut().for_each(|node| node.listed = false);
             for info in next.layout.clone().nodes.iter().filter(|info| info.id != NodeId::default()) {
@@ -318,7 +329,8 @@ impl MembershipView {
                 if known.is_none_or(|node| node.heard.is_none() && node.link.address != info.address) {
                     let at = HeartbeatSource::Address(info.address.as_str().into());
                     let link = link(cluster, info.id, &at);
-                    next.nodes.insert(info.id, KnownNode { link, heard: None, link_lost: false, listed: true });
+                    next.nodes
+                        .insert(info.id, KnownNode { link, heard: None, link_lost: false, listed: true, clock: None });
                 } else if let Some(node) = next.nodes.get_mut(&info.id) {
                     node.listed = true;
                 }
@@ -335,6 +347,26 @@ impl MembershipView {
             material |= next.review_leader(group);
         }
         Ok((next, material))
+    }
+
+    pub(super) fn domain(&self, node: NodeId) -> Option<&FailureDomain> {
+        let reported = self.node(node).and_then(|node| node.heard.as_ref()?.heartbeat.domain.as_ref());
+        reported.or_else(|| self.domains.get(&node))
+    }
+
+    /// Records the time in a node's heartbeat. Returns `false` if its clock [must be measured](ClockReading::after).
+    pub(super) fn read_clock(
+        &mut self,
+        node: NodeId,
+        clock_ms: u64,
+        own_ms: u64,
+        requested: Instant,
+        arrived: Instant,
+    ) -> bool {
+        let Some(node) = self.nodes.get_mut(&node).filter(|_| clock_ms != CLOCK_UNKNOWN) else { return true };
+        let reading = ClockReading::after(node.clock, clock_ms, own_ms, requested, arrived);
+        node.clock = reading.or(node.clock);
+        reading.is_some()
     }
 
     /// Adopts the claim with the highest term. Returns whether the group's leader or term has changed.

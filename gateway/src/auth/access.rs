@@ -11,6 +11,7 @@ mod inherited_tags;
 mod standby;
 mod standing;
 mod tenant;
+mod time;
 
 use std::sync::Arc;
 
@@ -87,6 +88,9 @@ impl AccessChecker {
     /// Identifies the caller of a request whose signature by `access_key` is valid, and admits it for its tenant.
     /// Refuses it early, before its document is read, if the path alone decides.
     pub async fn admit(&self, call: &Call, access_key: Option<&str>, (bucket, key): (&str, &str)) -> S3Result<()> {
+        if access_key.is_some() {
+            self.check_not_expired(&call.head)?;
+        }
         let who = self.enter(call, access_key, bucket).await?;
         let operation = call.operation;
         let refused = operation.row().support == OperationSupport::Refused;
@@ -225,6 +229,9 @@ impl AccessChecker {
         let decided = deciding.await.map_err(|RecordUnavailable| slow_down())?;
         if let Some(bucket) = bucket.filter(|_| decided.0.is_allowed()) {
             self.check_not_held(context.who, required.action, bucket).await?;
+        }
+        if decided.0.is_allowed() {
+            self.check_despite_doubt(context, required, params, bucket).await?;
         }
         Ok(decided)
     }

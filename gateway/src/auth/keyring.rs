@@ -233,6 +233,10 @@ impl Keyring {
         self.clock.unix_millis()
     }
 
+    pub fn clock(&self) -> &dyn Clock {
+        &*self.clock
+    }
+
     fn is_confirmed_since(&self, moment: Instant) -> bool {
         self.confirmed.lock().is_some_and(|confirmed| confirmed > moment)
     }
@@ -245,8 +249,9 @@ impl Keyring {
     async fn copy_for(&self, access_key: &str) -> Result<Arc<IdentityDirectory>, KeyLookupError> {
         // Any invalid key triggers a refresh, whether it is known or not. The timing then does not reveal which keys
         // exist, and a key that was just enabled works too.
-        let works =
-            |directory: &IdentityDirectory| directory.key(access_key).is_some_and(|key| key.works(self.now_ms()));
+        let works = |directory: &IdentityDirectory| {
+            directory.key(access_key).is_some_and(|key| key.works(self.clock.bounds().earliest_ms))
+        };
         let mut directory = self.directory();
         let (age, arrived) = (self.age(), Instant::now());
         let missing = !works(&directory) && !self.sessions.is_one(access_key);
@@ -292,20 +297,37 @@ impl Keyring {
         }
         let directory = self.copy_for(access_key).await?;
         if self.sessions.is_one(access_key) {
-            let identified = self.sessions.identify(access_key, token, &directory, self.now_ms());
+            let identified = self.identify_session(access_key, token, &directory);
             let is_newer = |claims: SessionClaims| claims.provenance.version > directory.version;
             // The session may belong to a role or user that another gateway learned about first.
             if identified.is_err()
                 && token.and_then(|token| self.sessions.claims(access_key, token)).is_some_and(is_newer)
             {
                 let _ = tokio::time::timeout(REQUEST_TIMEOUT, self.refresh()).await;
-                return self.sessions.identify(access_key, token, &self.directory(), self.now_ms());
+                return self.identify_session(access_key, token, &self.directory());
             }
             return identified;
         }
         no_token(token)?;
-        let key = directory.key(access_key).filter(|key| key.works(self.now_ms()));
-        Ok(key.ok_or(KeyLookupError::Invalid)?.who.clone())
+        self.check_lifetime(|now_ms| {
+            let key = directory.key(access_key).filter(|key| key.works(now_ms));
+            Ok(key.ok_or(KeyLookupError::Invalid)?.who.clone())
+        })
+    }
+
+    fn identify_session(
+        &self,
+        access_key: &str,
+        token: Option<&str>,
+        directory: &IdentityDirectory,
+    ) -> S3Result<CallerIdentity> {
+        self.check_lifetime(|now_ms| self.sessions.identify(access_key, token, directory, now_ms))
+    }
+
+    /// While the time is in doubt, credentials must be valid at the latest possible time, and a refusal is temporary.
+    fn check_lifetime(&self, identify_at: impl FnOnce(u64) -> S3Result<CallerIdentity>) -> S3Result<CallerIdentity> {
+        let time = self.clock.bounds();
+        identify_at(time.latest_ms).map_err(|error| if time.earliest_ms < time.latest_ms { slow_down() } else { error })
     }
 
     /// Whether `secret` belongs to a valid key. An unknown key and a wrong secret are indistinguishable.
@@ -368,7 +390,7 @@ impl S3Auth for SecretProvider {
         let found = directory.key(access_key);
         let secret = found.as_ref().map_or(root, |key| key.secret.key());
         match found {
-            Some(key) if key.works(ring.now_ms()) => Ok(secret),
+            Some(key) if key.works(ring.clock.bounds().earliest_ms) => Ok(secret),
             _ => Err(KeyLookupError::Invalid.into()),
         }
     }

@@ -49,6 +49,8 @@ pub struct SessionClaims {
 
 /// The longest session that a role can allow.
 pub const SESSION_MAX_MS: u64 = 12 * 3_600_000;
+/// A session that was issued further in the future comes from a wrong clock, and would outlive its limit.
+const ISSUER_AHEAD_MAX_MS: u64 = 15 * 60_000;
 
 /// Whether `access_key` has the format of a session key. No other key may have that format.
 pub fn is_session_key(access_key: &str) -> bool {
@@ -148,6 +150,9 @@ impl SessionIssuer {
         let claims = self.claims(access_key, token).ok_or_else(invalid_token)?;
         if now_ms >= claims.expires_ms {
             return Err(custom("ExpiredToken", StatusCode::BAD_REQUEST, "The provided token has expired."));
+        }
+        if claims.provenance.issued_ms > now_ms.saturating_add(ISSUER_AHEAD_MAX_MS) {
+            return Err(invalid_token());
         }
         let ended = || {
             S3Error::with_message(

@@ -53,8 +53,17 @@ impl SignedHead {
 
     /// When a presigned URL expires, in Unix milliseconds.
     pub fn expires_ms(&self) -> Option<u64> {
+        // Most requests have no signature in their query, and are spared its parsing.
+        if !query::pairs(self.uri.query()?).any(|pair| pair.name.ends_with("Signature")) {
+            return None;
+        }
+
         let query = self.query();
         let value = |name: &str| query.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str());
+        if value("X-Amz-Signature").is_none() {
+            // Version 2 states the time itself.
+            return Some(value("Expires")?.parse::<u64>().ok()?.saturating_mul(1000));
+        }
         let signed = sigv4::unix_seconds(value("X-Amz-Date")?)?;
         let lifetime: u64 = value("X-Amz-Expires")?.parse().ok()?;
         Some(u64::try_from(signed).ok()?.saturating_add(lifetime).saturating_mul(1000))

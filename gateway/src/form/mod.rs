@@ -72,7 +72,7 @@ impl FormValidator {
     ) -> Result<s3s::Body, FormRejection> {
         let (fields, file) = fields::read(parts, body).await?;
         fields.iter().try_for_each(|(name, value)| minio_extension::check_field(name, value))?;
-        let now_ms = self.clock.unix_millis();
+        let now_ms = self.clock.bounds().latest_ms;
         // The policy applies to the original fields.
         let aliased = self.with_root_alias(&fields);
         let signed = if self.version_2 != Version2Support::Off && fields.is_version_2() {

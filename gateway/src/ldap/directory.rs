@@ -89,6 +89,8 @@ pub enum LdapError {
     DenialsInDoubt(String),
     #[error("more than one entry has the person's name or ID")]
     Ambiguous,
+    #[error("the clocks of the cluster disagree, so it is not known which accounts have expired")]
+    TimeInDoubt,
     #[error(
         "{0} was not found, but neither was any other entry in its container, so the service account may have lost \
          its read permission"

@@ -157,6 +157,9 @@ impl LdapService {
     }
 
     async fn lookup(&self) -> Result<Lookup<'_>, LdapError> {
+        if self.keyring.clock().doubt().is_some() {
+            return Err(LdapError::TimeInDoubt);
+        }
         Lookup::open(&*self.settings.directory, self.config(), self.keyring.now_ms()).await
     }
 

@@ -89,6 +89,9 @@ pub enum StsError {
     /// A directory password was not accepted.
     #[error("{0}")]
     SignIn(SignInError),
+    /// The lifetime of a new session could not be limited.
+    #[error("No session can be issued while the clocks of the cluster disagree")]
+    TimeInDoubt,
 }
 
 impl StsError {
@@ -104,6 +107,7 @@ impl StsError {
             Self::IdpCommunication(_) => ("IDPCommunicationError", StatusCode::BAD_REQUEST),
             Self::SignIn(error @ SignInError::Throttled) => ("Throttling", error.status()),
             Self::SignIn(error @ SignInError::Unavailable) => ("ServiceUnavailable", error.status()),
+            Self::TimeInDoubt => ("ServiceUnavailable", StatusCode::SERVICE_UNAVAILABLE),
             // MinIO's code for every refusal.
             Self::InvalidParameter(_) | Self::SignIn(_) => ("InvalidParameterValue", StatusCode::BAD_REQUEST),
         }
@@ -144,6 +148,9 @@ impl Sts {
         let form = StsParams(form.map_err(|error| StsError::Validation(error.to_string()))?.0);
         let context = CallerContext::of(call, who, self.keyring.now_ms(), &self.region);
         match (form.get("Action")?, who) {
+            (action, _) if action.starts_with("AssumeRole") && self.keyring.clock().doubt().is_some() => {
+                Err(StsError::TimeInDoubt)
+            }
             ("AssumeRoleWithWebIdentity", _) => {
                 form.refuse_others(&["WebIdentityToken", "ProviderId"])?;
                 let person = self.verify(form.get("WebIdentityToken")?).await?;

@@ -9,6 +9,7 @@ mod quiescence;
 pub(crate) mod quorum;
 mod read_index;
 mod round;
+mod time;
 mod timers;
 mod transfer;
 
@@ -18,12 +19,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use holdfast_cluster::membership::time::ClusterClock;
 use holdfast_wire::bucket::AckMode;
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::{GroupStatus, RaftRole};
 use holdfast_wire::histogram::Histogram;
 use holdfast_wire::id::{GroupId, NodeId};
-use holdfast_wire::seam::Clock;
 use holdfast_wire::transport::Client;
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
@@ -89,7 +90,7 @@ pub struct RaftGroup {
     /// The leadership in which this process has last proposed a resumption, and the time of that proposal.
     resumed: tokio::sync::Mutex<Option<(crate::raft::types::LeaderId, u64)>>,
     format: Arc<Format>,
-    clock: Arc<dyn Clock>,
+    clock: Arc<ClusterClock>,
     reads: AtomicU64,
     written_bytes: AtomicU64,
     fetched_bytes: AtomicU64,
@@ -134,7 +135,7 @@ pub struct GroupParts<'a> {
     /// Batches read confirmation requests to other nodes; shared by all groups.
     pub rounds: ReadRounds,
     /// The source of the timestamps in proposals.
-    pub clock: Arc<dyn Clock>,
+    pub clock: Arc<ClusterClock>,
     pub timings: Timings,
     /// Enabled everywhere except in the tests that prove them.
     pub guards: Guards,

@@ -63,7 +63,8 @@ impl RaftGroup {
     ) -> Result<Proposed, CallError> {
         self.admit_format(&command, deadline).await?;
         self.timers.wake().await;
-        let (resumed_in, now_ms) = self.propose_resumption().await?;
+        self.prepare_timestamp(&command, deadline).await?;
+        let (resumed_in, now_ms) = self.propose_resumption(&command).await?;
         let early = match (command.write(), request, ack) {
             // `apply` may refuse a coded write, and its blob needs a majority of the disks anyway.
             _ if matches!(command, Command::CodedWrite(_)) => None,
@@ -106,12 +107,13 @@ impl RaftGroup {
     /// Lets [`Command::Resume`] precede the first command of each leadership, and any command whose time is before that
     /// of the last resumption. The log's order makes waiting unnecessary. Returns the leadership in which the next
     /// command must be proposed, if the shard has feeds, and the command's time.
-    async fn propose_resumption(&self) -> Result<(Option<LeaderId>, u64), CallError> {
+    async fn propose_resumption(&self, command: &Command) -> Result<(Option<LeaderId>, u64), CallError> {
         if !self.index.has_feeds() {
-            return Ok((None, self.clock.unix_millis()));
+            return Ok((None, self.timestamp(command)?));
         }
         let mut resumed = self.resumed.lock().await;
-        let (leadership, now_ms) = (self.leadership()?, self.clock.unix_millis());
+        let leadership = self.leadership()?;
+        let now_ms = self.timestamp(command)?;
         if resumed.is_none_or(|(resumed_in, resumed_ms)| resumed_in != leadership || now_ms < resumed_ms) {
             let envelope = Envelope { request: None, now_ms, command: Command::Resume };
             self.raft.write(Proposal(envelope.encode())).with_leader(leadership).await.map_err(|_| stopped())?;
@@ -147,7 +149,8 @@ impl RaftGroup {
         deadline: Instant,
     ) -> Result<Proposed, CallError> {
         self.timers.wake().await;
-        let envelope = Envelope { request, now_ms: self.clock.unix_millis(), command };
+        self.prepare_timestamp(&command, deadline).await?;
+        let envelope = Envelope { request, now_ms: self.timestamp(&command)?, command };
         let (responder, completed) = ProgressResponder::complete_only();
         let proposal = self.raft.write(Proposal(envelope.encode())).with_leader(leadership).responder(responder);
         proposal.await.map_err(|_| stopped())?;

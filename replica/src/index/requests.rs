@@ -152,6 +152,11 @@ impl Index {
         self.0.requests.read().find(request).is_some_and(|first| first != index)
     }
 
+    /// The time of the last applied request, in Unix milliseconds.
+    pub fn last_request_ms(&self) -> Option<u64> {
+        self.0.requests.read().pages.back()?.order.last().map(|(_, at_ms, _)| *at_ms)
+    }
+
     /// From when a new request would evict a full batch of remembered ones, in Unix milliseconds. Returns `None` if too
     /// few are remembered.
     pub fn requests_stale_at(&self) -> Option<u64> {

@@ -1,6 +1,5 @@
 //! This node as a member of its cluster: the groups that it runs, and what it knows about the other nodes.
 
-mod clock;
 mod divergence;
 mod groups;
 mod health;
@@ -10,11 +9,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_cluster::membership::MembershipView;
+use holdfast_cluster::membership::time::{ClusterClock, ClusterTime};
 use holdfast_cluster::router::Router;
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::{Heartbeat, Layout, NodeInfo};
 use holdfast_wire::id::{ClusterId, GroupId, NodeId};
-use holdfast_wire::seam::Clock;
 use holdfast_wire::transport::Client;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -25,7 +24,6 @@ use crate::group::RaftGroup;
 use crate::peers::Peers;
 use crate::watchdog::DiskWatchdog;
 
-use clock::ClusterClock;
 pub use divergence::Divergence;
 pub use groups::Groups;
 pub use health::NodeHealth;
@@ -54,8 +52,6 @@ pub struct MemberParts {
     pub layout: Layout,
     pub router: Router,
     pub client: Client,
-    /// The node's own wall clock.
-    pub clock: Arc<dyn Clock>,
     pub health: Arc<NodeHealth>,
     pub watchdog: Arc<DiskWatchdog>,
 }
@@ -63,10 +59,10 @@ pub struct MemberParts {
 impl Member {
     /// Creates a member that runs no groups yet.
     pub fn new(parts: MemberParts) -> Self {
-        let MemberParts { cluster, info, configured_peers, layout, router, client, clock, health, watchdog } = parts;
+        let MemberParts { cluster, info, configured_peers, layout, router, client, health, watchdog } = parts;
         let peers = Peers::new(cluster, layout.nodes.iter().cloned(), watchdog);
         peers.configure(&configured_peers);
-        let clock = Arc::new(ClusterClock { own: clock, membership: router.membership().clone() });
+        let clock = Arc::new(ClusterClock::new(router.membership().clone()));
         let (groups, layout) = (Groups::default(), watch::Sender::new(Arc::new(layout)));
         Self { cluster, info, configured_peers, groups, layout, router, client, peers, clock, health }
     }
@@ -124,18 +120,18 @@ impl Member {
     }
 
     /// The clock that shows the cluster time.
-    pub fn clock(&self) -> Arc<dyn Clock> {
+    pub fn clock(&self) -> Arc<ClusterClock> {
         self.clock.clone()
     }
 
-    /// The cluster time in Unix milliseconds: the latest time that most of the known clocks have reached.
+    /// The cluster time in Unix milliseconds, or the earliest known time while the clocks disagree.
     pub fn now_ms(&self) -> u64 {
-        self.clock.unix_millis()
+        self.clock.time().earliest_ms()
     }
 
-    /// Whether more than half of the cluster's clocks are known. Until then, nothing may expire.
+    /// Whether a majority of the machines agrees on the time. Otherwise nothing may expire.
     pub fn knows_the_time(&self) -> bool {
-        2 * self.clock.all().len() > self.layout().nodes.len()
+        matches!(self.clock.time(), ClusterTime::Agreed(_))
     }
 
     /// The newest layout that this node knows.

@@ -155,6 +155,7 @@ impl Reporter {
             takes_fragments: true,
             takes_unhashed: true,
             cluster_format: self.format.cluster().max(self.member.root_format()),
+            domain: Some(&self.settings.domain).filter(|domain| !domain.machine.is_empty()).cloned(),
             files: FileFindings {
                 doubted: self.repair.doubted(),
                 kept,

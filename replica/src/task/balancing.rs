@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use holdfast_wire::balance::{BALANCE, Balance, FIGURES, NodeFigures, Pause};
+use holdfast_wire::balance::{BALANCE, Balance, FIGURES, FailureDomain, NodeFigures, Pause};
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::{Heartbeat, Layout};
 use holdfast_wire::id::{GroupId, NodeId};
@@ -47,6 +47,7 @@ impl Balancing {
         let stored = file::read(&*files, &path).ok().flatten();
         let pause = stored.and_then(|bytes| decode(&bytes).ok()).unwrap_or_default();
         let domains = KnownDomains::load(files.clone(), data, member.cluster());
+        member.router().membership().learn_domains(domains.all());
         let (last, placing) = Default::default();
         Self { member, reporter, splitting, files, path, pause: Mutex::new(pause), last, domains, placing }
     }
@@ -107,10 +108,15 @@ impl Balancing {
             Ok(balance) => {
                 // A leader of an earlier release knows no machines, so it only fills gaps.
                 let is_news = |(node, _): &(NodeId, _)| balance.domains.0.is_some() || !known.contains_key(node);
-                self.domains.learn(balance.known_domains().into_iter().filter(is_news), &member.layout());
+                self.adopt_domains(balance.known_domains().into_iter().filter(is_news));
             }
             Err(error) => tracing::debug!(%error, "failed to fetch the failure domains of the nodes; will retry"),
         }
+    }
+
+    fn adopt_domains(&self, reported: impl IntoIterator<Item = (NodeId, FailureDomain)>) {
+        self.domains.learn(reported, &self.member.layout());
+        self.member.router().membership().learn_domains(self.domains.all());
     }
 
     /// Returns the heartbeat and figures of every live node, and exchanges the pause setting with them.
@@ -135,7 +141,7 @@ impl Balancing {
         });
         let all: Vec<_> = join_all(requests).await.into_iter().collect::<Result<_, _>>()?;
         let domains = all.iter().map(|(heartbeat, figures)| (heartbeat.node.id, figures.domain()));
-        self.domains.learn(domains, &member.layout());
+        self.adopt_domains(domains);
         for (_, figures) in &all {
             self.adopt_pause(figures.pause).map_err(|error| format!("failed to store the pause setting: {error}"))?;
         }

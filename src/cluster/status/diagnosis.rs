@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::drain::DrainProgress;
-use super::{ClusterStatus, Health, NodeLoad, NodeView, RaftGroupView, clocks, drain};
+use super::{ClusterStatus, Health, NodeLoad, NodeView, RaftGroupView, drain};
 use crate::tls::date;
 
 /// The replication lag, in log entries, above which a voter is reported.
@@ -93,15 +93,7 @@ impl ClusterStatus {
             self.todo(advice);
             return;
         }
-        if let Some(ahead) = node.clock_ahead_ms.filter(|ahead| ahead.unsigned_abs() > clocks::OFF_MS) {
-            let (seconds, way) = (ahead.unsigned_abs() / 1000, if ahead > 0 { "ahead of" } else { "behind" });
-            self.problem(Health::Degraded, format!("the clock of node {name} is {seconds} s {way} the other nodes"));
-            self.todo(format!(
-                "synchronize the clock of {} (chrony, systemd-timesyncd): requests are rejected at a skew \
-                 of 15 minutes, and certificates, Object Lock and lifecycle rules depend on the clock",
-                node.name
-            ));
-        }
+        self.diagnose_clock(node);
         if let Some(reason) = &node.not_ready {
             self.problem(Health::Degraded, format!("node {name} is not ready: {reason}"));
             if !reason.starts_with(holdfast_wire::heartbeat::DIVERGED) {

@@ -8,7 +8,7 @@ use holdfast_wire::id::{Epoch, GroupId, NodeId};
 use holdfast_wire::placement::GroupPlacement;
 use holdfast_wire::planted::PlantedBug;
 
-use super::{MemberView, NodeLoad, NodeView, RaftGroupView, clocks, is_alive, leaving};
+use super::{MemberView, NodeLoad, NodeView, RaftGroupView, is_alive, leaving};
 
 impl From<Load> for NodeLoad {
     fn from(load: Load) -> Self {
@@ -30,7 +30,6 @@ impl From<Load> for NodeLoad {
 
 /// All nodes, sorted by id.
 pub fn nodes(view: &ClusterView) -> Vec<NodeView> {
-    let clocks = clocks::offsets(view);
     let mut nodes: Vec<NodeView> = view
         .layout
         .nodes
@@ -60,7 +59,7 @@ pub fn nodes(view: &ClusterView) -> Vec<NodeView> {
                 damage: said.and_then(|said| said.files.damage.clone()),
                 scrub_found_damage: said.is_some_and(|said| said.files.scrub_found_damage),
                 file_system: said.and_then(|said| said.files.file_system).map(|id| format!("{id:016x}")),
-                clock_ahead_ms: clocks.iter().find(|(node, _)| *node == info.id.0).map(|(_, ahead)| *ahead),
+                clock_ahead_ms: None,
                 load: said.map(|said| said.load.into()),
             }
         })

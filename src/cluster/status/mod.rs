@@ -1,7 +1,7 @@
 //! The cluster status as one process sees it: nodes, groups, and a description of problems. It performs no I/O.
 
 pub mod bucket_history;
-mod clocks;
+pub mod clocks;
 mod diagnosis;
 mod disk_faults;
 pub mod disks;
@@ -32,6 +32,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use bucket_history::HistoryStatus;
+use clocks::TimeState;
 use disks::DiskView;
 pub use facts::leader;
 use feeds::FeedView;
@@ -85,6 +86,9 @@ pub struct ClusterStatus {
     /// The cluster's data format. Absent until a replica of the root group that runs this release has reported it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub format: Option<FormatView>,
+    /// What this process knows about the time. Absent until a node has reported its clock.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time: Option<TimeState>,
     /// The failures that the cluster is known to survive now. Absent until it has groups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tolerance: Option<FaultTolerance>,
@@ -183,7 +187,7 @@ pub struct NodeView {
     /// The same for nodes whose blobs are on one file system. Absent if the node has not reported it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file_system: Option<String>,
-    /// How far its clock is ahead of the median of all nodes, or absent if it is down.
+    /// How far its clock is ahead of the cluster time. Absent if it is down, or no majority of the machines agrees.
     pub clock_ahead_ms: Option<i64>,
     /// The load in its last heartbeat.
     pub load: Option<NodeLoad>,
@@ -298,6 +302,7 @@ impl ClusterStatus {
         status.tolerance = FaultTolerance::of(&status, since, now_ms);
         status.space = UsableSpace::of(&status);
         status.add_disks(&since.machines);
+        status.add_clocks(view);
         status.diagnose();
         status.diagnose_leaving();
         status.diagnose_placement(&since.replacements, since.growth);
@@ -314,6 +319,7 @@ impl ClusterStatus {
             health: Health::Ok,
             copies: view.layout.copies,
             format: FormatView::of(view),
+            time: None,
             tolerance: None,
             space: None,
             problems: Vec::new(),

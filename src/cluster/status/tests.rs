@@ -63,6 +63,7 @@ pub fn healthy() -> ClusterView {
         takes_fragments: false,
         takes_unhashed: false,
         cluster_format: None,
+        domain: None,
         files: Default::default(),
         unreadable: Vec::new(),
         build: None,

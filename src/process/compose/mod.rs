@@ -104,12 +104,14 @@ impl Process {
         let mut registry = MetricsRegistry::default();
         let external = ExternalClients::load(&config, &seams, &files, &mut registry)?;
         let seams = Seams { net: sockets.clone(), ..seams };
-        let setup = Setup { config, seams, files, sockets, certificates: certificates.clone(), machine, external };
+        let mut setup = Setup { config, seams, files, sockets, certificates: certificates.clone(), machine, external };
 
         let nodes = start_nodes(&setup, planned).await?;
         let audit = setup.open_audit_log()?;
         let provision = setup.load_provision()?;
         let peers = connect_peers(&setup, &nodes);
+        // The nodes vote with the machine's clock. All later components use the result.
+        setup.seams.clock = peers.clock.clone();
         nodes.register_metrics(&mut registry);
         registry.register(move |page| metrics::certificates(page, &certificates.expiries()));
         let sockets = setup.sockets.clone();

@@ -88,7 +88,11 @@ pub fn start_monitoring(
     supervised.push(workers.run(AuditForwarder(activity.clone())).boxed());
 
     let profiles = config.admin_token.clone().filter(|_| config.profiles).map(Profiles::new);
-    let waiting = wait_reasons(setup, nodes, startup.as_ref());
+    let mut waiting = wait_reasons(setup, nodes, startup.as_ref());
+    if s3.is_some() {
+        let clock = peers.clock.clone();
+        waiting.push(Box::new(move || clock.own_error()));
+    }
     let ops = Ops::new(config.release.version, cluster.clone(), setup.files.clone(), nodes.names.clone(), registry);
     let ops = ops.with_profiles(profiles).with_waiting(waiting).with_machine(machine.clone());
     let ops = Arc::new(if samples_cluster { ops.with_cluster_metrics() } else { ops });

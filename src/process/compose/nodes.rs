@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use holdfast_cluster::membership::Membership;
+use holdfast_cluster::membership::time::ClusterClock;
 use holdfast_replica::node::faults::FaultInjector;
 use holdfast_replica::node::{Node, NodeConfig, NodeError, NodeIdentity, format};
 use holdfast_wire::metrics::MetricsRegistry;
@@ -31,6 +32,7 @@ pub struct LocalNodes {
 pub struct Peers {
     pub client: Client,
     pub membership: Arc<Membership>,
+    pub clock: Arc<ClusterClock>,
 }
 
 pub async fn start_nodes(setup: &Setup, planned: Vec<NodeConfig>) -> Result<LocalNodes, StartError> {
@@ -83,7 +85,7 @@ pub fn connect_peers(setup: &Setup, nodes: &LocalNodes) -> Peers {
             wait_until: tokio::time::Instant::now() + sign_in::STARTUP_TIMEOUT,
         }));
     }
-    Peers { client, membership }
+    Peers { client, clock: Arc::new(ClusterClock::new(membership.clone())), membership }
 }
 
 impl LocalNodes {

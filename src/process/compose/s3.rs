@@ -53,6 +53,7 @@ pub async fn start_gateway(
     let parts = GatewayParts {
         router: &router,
         seams,
+        clock: peers.clock.clone(),
         workers: &runners.workers,
         keys: &external.master_keys,
         providers: external.identity_providers.clone(),

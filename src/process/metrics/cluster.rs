@@ -5,6 +5,7 @@ use std::fmt;
 
 use holdfast_wire::metrics::{MetricsPage, unlabeled};
 
+use crate::cluster::status::clocks::TimeState;
 use crate::cluster::status::disks::{DiskState, DiskView};
 use crate::cluster::status::rebuild::RebuildView;
 use crate::cluster::status::storage::StorageStatus;
@@ -46,6 +47,9 @@ const NODES: &[Gauge<OfNode>] = &[
     }),
     ("holdfast_node_resident_memory_bytes", "Resident memory of the node's process.", |node| {
         Some(node.load.as_ref()?.memory_bytes)
+    }),
+    ("holdfast_node_clock_skew_seconds", "Distance from the time of most machines.", |node| {
+        Some(node.clock_ahead_ms?.unsigned_abs() / 1000)
     }),
     ("holdfast_node_in_flight", "Requests in flight on the node.", |node| Some(node.load.as_ref()?.in_flight.into())),
 ];
@@ -96,6 +100,16 @@ pub fn collect(page: &mut MetricsPage<'_>, status: &ClusterStatus) -> fmt::Resul
         "holdfast_cluster_format",
         "Data format of the cluster, which `holdfast cluster finalize` raises.",
         status.format.iter().flat_map(|format| unlabeled(u64::from(format.current))),
+    )?;
+    let doubt = status.time.map(|time| match time {
+        TimeState::Agreed => 0_u64,
+        TimeState::Unconfirmed => 1,
+        TimeState::Disputed => 2,
+    });
+    page.gauge(
+        "holdfast_cluster_time_doubt",
+        "The cluster time: 0 agreed, 1 unconfirmed, 2 disputed.",
+        doubt.into_iter().flat_map(unlabeled),
     )?;
     for (name, help, read) in NODES {
         page.gauge(

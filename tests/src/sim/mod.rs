@@ -27,6 +27,7 @@ mod migration;
 pub mod net;
 pub mod operator;
 mod pending;
+mod retention;
 mod retry;
 mod rewind;
 pub mod run;

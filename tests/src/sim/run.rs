@@ -24,6 +24,7 @@ use super::invariants::InvariantChecker;
 use super::migration::{MigrationLog, MigrationOperator};
 use super::operator::Operator;
 use super::pending::PendingChecker;
+use super::retention;
 use super::rewind;
 use super::scenario::Scenario;
 use super::setup::Setup;
@@ -180,6 +181,9 @@ impl Simulation {
         if let Some(event) = self.adversary.restart_late(&mut self.cluster) {
             self.note(event);
         }
+        if let Some(event) = self.adversary.correct_clocks(&self.cluster) {
+            self.note(event);
+        }
         self.cluster.tick();
         self.watch.check(&self.cluster)?;
         self.status.check(&self.cluster)?;
@@ -321,6 +325,8 @@ impl Simulation {
         let rng = Rng::new(options.seed ^ 0x7265_6772_6574);
         if options.scenario == Scenario::Undelete {
             self.cluster.clients.spawn(undelete::run_client(router, rng, undelete_state.clone()));
+        } else if options.scenario == Scenario::Clocks {
+            self.cluster.clients.spawn(retention::run_client(router, undelete_state.clone()));
         } else if options.scenario == Scenario::Rewind {
             let admin = admin_with_remotes(admin.clone(), seams.clone());
             self.cluster.clients.spawn(rewind::run_client(admin, router, rng, undelete_state.clone()));
@@ -362,7 +368,7 @@ impl Simulation {
         if feeds {
             self.finish_feed(&feed)?;
         }
-        if matches!(options.scenario, Scenario::Undelete | Scenario::Rewind) {
+        if matches!(options.scenario, Scenario::Undelete | Scenario::Rewind | Scenario::Clocks) {
             let wanted = undelete_state.lock().back + 3;
             self.until("objects are restored", WHOLE_WITHIN, |_| {
                 let told = undelete_state.lock();

@@ -43,8 +43,8 @@ pub enum Scenario {
     Wipe,
     /// The workload runs without faults.
     Calm,
-    /// Wall clocks jump by up to an hour and every clock goes up to 5 % too fast or too slow, among kills and
-    /// partitions.
+    /// A wall clock jumps by up to a year, also while another node is down, and every clock goes up to 5 % too fast or
+    /// too slow, among kills and partitions.
     Clocks,
     /// Bytes of blobs cannot be read any more (`EIO`), among kills.
     Latent,

@@ -19,10 +19,10 @@ use super::archive::{create_bucket, get};
 use super::cluster::UNDELETE;
 use crate::rng::Rng;
 
-/// The state and results of this client, or of the one that [rewinds](super::rewind).
+/// The state and results of this client, or of those that [rewind](super::rewind) and [test locks](super::retention).
 #[derive(Debug, Default)]
 pub struct UndeleteState {
-    /// The number of undeletes or rewinds that were read back.
+    /// The number of undeletes or rewinds that were read back, or of deletes that locks have stopped.
     pub back: u64,
     /// The number of those whose window had expired.
     pub too_late: u64,
@@ -69,7 +69,12 @@ pub async fn run_client(router: Router, mut rng: Rng, told: Arc<Mutex<UndeleteSt
     }
 }
 
-async fn write(router: &Router, bucket: &Bucket, key: &ObjectKey, write: Write) -> Result<WriteOutcome, RouteError> {
+pub(super) async fn write(
+    router: &Router,
+    bucket: &Bucket,
+    key: &ObjectKey,
+    write: Write,
+) -> Result<WriteOutcome, RouteError> {
     router.write(bucket, key, RequestModes::default(), write).await.map(|written| written.outcome)
 }
 

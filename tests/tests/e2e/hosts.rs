@@ -1,10 +1,11 @@
 //! Tests hosts with clock jumps or little memory. `TEST_ROUNDS=20` produces the published results.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use aws_sdk_s3::primitives::{DateTime, DateTimeFormat};
 use holdfast_tests::bench::load::{self, Case, Kind, Target};
+use holdfast_tests::client::plain;
 use holdfast_tests::client::raw::{Call, Raw, expect, raw};
 use holdfast_tests::cluster::cgroup::Cgroup;
 use holdfast_tests::cluster::clock::Clock;
@@ -102,6 +103,35 @@ async fn clock_jumps_do_not_affect_correctness() {
         println!("{}", line("wall clock jump", &gaps));
         cluster.ready().await?;
         storm.judge(cluster).await
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_gateway_with_a_wrong_clock_is_not_ready_and_dates_sessions_by_the_cluster() {
+    clocked(async |cluster, clock| -> Test {
+        let (code, output) = cluster.holdfast(1, &["role", "set", "app"]).await?;
+        assert_eq!(code, Some(0), "{output}");
+
+        // Signatures are still accepted at this skew.
+        clock.jump(600)?;
+        let node = cluster.node(0);
+        let (status, body) = plain::get(&node.at(node.ports.ops), "/health/ready", None).await?;
+        assert!(status == StatusCode::SERVICE_UNAVAILABLE && body.contains("ahead of the cluster time"), "{body}");
+
+        let form = "Action=AssumeRole&RoleArn=arn:aws:iam:::role/app&RoleSessionName=test&DurationSeconds=900";
+        let call =
+            Call::bucket(Method::POST, "").header("content-type", "application/x-www-form-urlencoded").body(form);
+        let mut sts = raw(cluster, 0).for_service("sts");
+        let assume = async || expect(&mut sts, call.clone(), StatusCode::OK).await.map_err(|error| error.to_string());
+        let session = wait::until("n1 to know the role", Duration::from_secs(10), assume).await?.text();
+        let expiration = session.split("<Expiration>").nth(1).and_then(|rest| rest.split('<').next());
+        let expires = DateTime::from_str(expiration.unwrap_or_default(), DateTimeFormat::DateTime)?;
+        let left = expires.secs() - DateTime::from(SystemTime::now()).secs();
+        assert!((840..=900).contains(&left), "the session lasts for {left} s");
+
+        clock.jump(0)?;
+        Ok(cluster.node_ready(0).await?)
     })
     .await;
 }

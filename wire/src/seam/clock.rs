@@ -4,6 +4,26 @@
 pub trait Clock: Send + Sync + 'static {
     /// Milliseconds since the Unix epoch.
     fn unix_millis(&self) -> u64;
+
+    /// The times that are possible while other clocks contradict this one, and it is not known which is right.
+    fn doubt(&self) -> Option<TimeBounds> {
+        None
+    }
+
+    /// Like [`doubt`](Self::doubt). Without any, both bounds are the current time.
+    fn bounds(&self) -> TimeBounds {
+        self.doubt().unwrap_or_else(|| {
+            let now_ms = self.unix_millis();
+            TimeBounds { earliest_ms: now_ms, latest_ms: now_ms }
+        })
+    }
+}
+
+/// The range of the current time, in Unix milliseconds. Locks end by the earliest time, and credentials by the latest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TimeBounds {
+    pub earliest_ms: u64,
+    pub latest_ms: u64,
 }
 
 /// The machine's clock.

@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use crate::transport::AddressBook;
 
-pub use clock::{Clock, SystemClock};
+pub use clock::{Clock, SystemClock, TimeBounds};
 pub use gated::NetGate;
 pub use memory::MemoryNet;
 pub use net::{Accepted, Connection, Listener, Net, OutsideNet, TcpNet, is_outside, local_ip_towards};

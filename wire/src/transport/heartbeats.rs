@@ -3,7 +3,7 @@
 //! ```text
 //! length u32 LE | heartbeat | full | layout unchanged | custody | applied hashes | durable marks | may bootstrap
 //!               | quiescent groups | takes fragments | unreadable blobs | build | index disk
-//!               | takes unhashed | file findings | cluster format | blob writes, if there are any
+//!               | takes unhashed | file findings | cluster format | blob writes | failure domain
 //! ```
 //! All but the length is postcard. Older releases end a record after the heartbeat or after `layout unchanged`, and
 //! ignore what follows.
@@ -30,7 +30,6 @@ use super::heartbeat_changes::Baseline;
 use crate::heartbeat::{AppliedHash, DurableMark, Heartbeat, Layout, Load};
 use crate::service::Body;
 use crate::shared_list::SharedList;
-use crate::trailing::OmittedField;
 
 /// The path of heartbeats.
 pub const HEARTBEATS: &str = "/heartbeats";
@@ -90,7 +89,8 @@ pub fn serve_heartbeats(head: &[u8], heartbeats: BoxStream<'static, Heartbeat>) 
             heartbeat.takes_unhashed,
             &heartbeat.files,
             heartbeat.cluster_format,
-            OmittedField(heartbeat.load.blob_writes),
+            heartbeat.load.blob_writes,
+            &heartbeat.domain,
         ));
         Ok([&((changes.len() + record.len()) as u32).to_le_bytes()[..], &changes, &record].concat().into())
     });
@@ -156,7 +156,8 @@ fn read_heartbeat(record: &[u8], before: Option<Arc<Layout>>) -> Option<Heartbea
     let (takes_unhashed, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
     let (files, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
     let (cluster_format, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
-    let blob_writes = postcard::from_bytes(rest).unwrap_or_default();
+    let (blob_writes, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
+    let domain = postcard::from_bytes(rest).unwrap_or_default();
     let layout = if layout_unchanged { before? } else { heartbeat.layout };
     Some(Heartbeat {
         full,
@@ -171,6 +172,7 @@ fn read_heartbeat(record: &[u8], before: Option<Arc<Layout>>) -> Option<Heartbea
         takes_unhashed,
         files,
         cluster_format,
+        domain,
         load: Load { index_disk, blob_writes, ..heartbeat.load },
         layout,
         ..heartbeat
@@ -180,6 +182,7 @@ fn read_heartbeat(record: &[u8], before: Option<Arc<Layout>>) -> Option<Heartbea
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::balance::FailureDomain;
     use crate::heartbeat::{FileFindings, IndexDisk, NodeBuild, NodeInfo, UnreadableBlobs, WriteLoad};
     use crate::id::{ClusterId, Epoch, GroupId, NodeId};
     use crate::placement::{GroupPlacement, HashRange, ShardMap};
@@ -209,6 +212,7 @@ mod tests {
             takes_fragments: false,
             takes_unhashed: false,
             cluster_format: None,
+            domain: None,
             files: Default::default(),
             unreadable: Vec::new(),
             build: None,
@@ -273,22 +277,22 @@ mod tests {
         };
         let record = records(&[], std::slice::from_ref(&new)).await.remove(0);
         let before_fragments = Heartbeat { takes_fragments: false, ..new.clone() };
-        assert_eq!(read_heartbeat(&record[4..record.len() - 11], None), Some(before_fragments));
-        assert_eq!(read_heartbeat(&record[4..record.len() - 10], None).as_ref(), Some(&new));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 13], None), Some(before_fragments));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 12], None).as_ref(), Some(&new));
         let blobs = UnreadableBlobs { group: GroupId(1), lost: 1, unreachable: 2, obtainable_to: 0, reachable_to: 7 };
         let new = Heartbeat { unreadable: vec![blobs], ..new };
         let record = records(&[], std::slice::from_ref(&new)).await.remove(0);
-        assert_eq!(read_heartbeat(&record[4..record.len() - 9], None).as_ref(), Some(&new));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 11], None).as_ref(), Some(&new));
         let new = Heartbeat { build: Some(NodeBuild { commit: Some("7538f97c".into()), format: 3 }), ..new };
         let record = records(&[], std::slice::from_ref(&new)).await.remove(0);
-        assert_eq!(read_heartbeat(&record[4..record.len() - 8], None).as_ref(), Some(&new));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 10], None).as_ref(), Some(&new));
         let new = Heartbeat { load: Load { index_disk: Some(IndexDisk { free: 1, total: 2 }), ..new.load }, ..new };
         let record = records(&[], std::slice::from_ref(&new)).await.remove(0);
         assert_eq!(read_heartbeat(&record[4..], None).as_ref(), Some(&new));
         let newest = Heartbeat { takes_unhashed: true, ..new.clone() };
         let record = records(&[], std::slice::from_ref(&newest)).await.remove(0);
-        assert_eq!(read_heartbeat(&record[4..record.len() - 7], None), Some(new));
-        assert_eq!(read_heartbeat(&record[4..record.len() - 6], None).as_ref(), Some(&newest));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 9], None), Some(new));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 8], None).as_ref(), Some(&newest));
         let newest = Heartbeat {
             files: FileFindings {
                 doubted: vec![(GroupId(1), 5)],
@@ -301,13 +305,18 @@ mod tests {
         };
         let finalized = Heartbeat { cluster_format: Some(5), ..newest.clone() };
         let record = records(&[], std::slice::from_ref(&finalized)).await.remove(0);
-        assert_eq!(read_heartbeat(&record[4..record.len() - 2], None), Some(newest));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 4], None), Some(newest));
         assert_eq!(read_heartbeat(&record[4..], None).as_ref(), Some(&finalized));
         let blob_writes = Some(WriteLoad { busy_ms: 1, bytes_per_second: 2 });
         let writing = Heartbeat { load: Load { blob_writes, ..finalized.load }, ..finalized.clone() };
         let record = records(&[], std::slice::from_ref(&writing)).await.remove(0);
-        assert_eq!(read_heartbeat(&record[4..record.len() - 3], None), Some(finalized));
-        assert_eq!(read_heartbeat(&record[4..], None), Some(writing));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 4], None), Some(finalized));
+        assert_eq!(read_heartbeat(&record[4..], None).as_ref(), Some(&writing));
+        let domain = Some(FailureDomain { zone: "z".into(), machine: "m".into() });
+        let located = Heartbeat { domain, ..writing.clone() };
+        let record = records(&[], std::slice::from_ref(&located)).await.remove(0);
+        assert_eq!(read_heartbeat(&record[4..record.len() - 5], None), Some(writing));
+        assert_eq!(read_heartbeat(&record[4..], None), Some(located));
 
         let (_, trailer): (Heartbeat, HeartbeatTrailer) = postcard::from_bytes(&record[4..]).unwrap();
         assert!(trailer.full && !trailer.layout_unchanged);

@@ -122,9 +122,8 @@ impl StandingAccess {
 
     async fn identify(&self) -> S3Result<CallerIdentity> {
         let is_signed = self.call.who().and_then(CallerIdentity::access_key).is_some();
-        let now_ms = self.checker.keyring.now_ms();
-        if is_signed && self.call.head.expires_ms().is_some_and(|expires_ms| expires_ms < now_ms) {
-            return Err(denied("Request has expired"));
+        if is_signed {
+            self.checker.check_not_expired(&self.call.head)?;
         }
         self.caller.identify(&self.call).await
     }

@@ -3,6 +3,7 @@
 mod actor;
 mod applications;
 mod client;
+mod clocks;
 mod cost;
 mod document;
 mod errors;

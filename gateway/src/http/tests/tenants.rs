@@ -15,7 +15,7 @@ use crate::auth::IdentitySource;
 use crate::auth::directory::KEYS;
 
 /// Identities that are read once. Every later query hangs, as it would at an overloaded root group.
-struct ReadOnce(Identities);
+pub(super) struct ReadOnce(pub Identities);
 
 #[async_trait::async_trait]
 impl IdentitySource for ReadOnce {

@@ -112,7 +112,7 @@ impl Job for MigrationJob {
             if migrating.is_finished() && settings::has_settings(&record) {
                 migrating.copy_last_settings(&mut record, self.day_ms).await?;
             }
-            migrating.step(record, self.clock.unix_millis()).await
+            migrating.step(record, self.clock.bounds().earliest_ms).await
         })
     }
 }

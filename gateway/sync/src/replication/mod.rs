@@ -85,6 +85,11 @@ impl Replicator {
         self.seams.clock.unix_millis()
     }
 
+    /// The time by which retention ends: the earliest possible one, in Unix milliseconds.
+    fn lock_time_ms(&self) -> u64 {
+        self.seams.clock.bounds().earliest_ms
+    }
+
     /// Reads the bucket from the root group. Fails if it has been recreated.
     async fn same_bucket_now(&self, bucket: &Bucket) -> Result<Arc<Bucket>, RouteError> {
         Some(self.router().bucket_now(&bucket.name).await?)

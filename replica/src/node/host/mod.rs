@@ -94,7 +94,6 @@ impl Host {
             layout: identity.founding.as_ref().map(|founding| founding.layout.clone()).unwrap_or_default(),
             router,
             client,
-            clock: seams.clock.clone(),
             watchdog: inner.watchdog.clone(),
             health: health.clone(),
         }));

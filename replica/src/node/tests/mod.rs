@@ -6,6 +6,7 @@ mod basics;
 mod blob_disk;
 mod bootstrap;
 mod catching_up;
+mod clocks;
 mod collecting;
 mod custody;
 mod decay;
@@ -58,7 +59,7 @@ use holdfast_wire::request::{
     DeleteKey, Freshness, GetObject, PutObject, RangeSpec, Read, ReadRequest, Request, Response, RootRequest,
     TrailingField, Write, WriteOutcome, WriteRequest,
 };
-use holdfast_wire::seam::{MemoryNet, OsRandom, Random, Seams};
+use holdfast_wire::seam::{Clock, MemoryNet, OsRandom, Random, Seams};
 use holdfast_wire::service::{Body, ServiceResponse};
 use tokio::time::{Instant, sleep};
 
@@ -73,6 +74,8 @@ use seeding::{clock, random};
 struct Cluster {
     net: MemoryNet,
     config: NodeConfig,
+    /// The wall clock of the processes that start next.
+    clock: Arc<dyn Clock>,
     nodes: Vec<Option<Node>>,
     disks: Vec<SimulatedFiles>,
     engines: Vec<Arc<MemoryEngine>>,
@@ -101,6 +104,7 @@ impl Cluster {
         let mut cluster = Self {
             net: MemoryNet::default(),
             config: NodeConfig { peers, timings, shards: 2, ..config },
+            clock: clock(),
             nodes: Vec::new(),
             disks: Vec::new(),
             engines: Vec::new(),
@@ -117,7 +121,7 @@ impl Cluster {
 
     /// The seams of a process on `host`.
     fn seams(&self, host: &str) -> Seams {
-        Seams { net: self.net.host(host), clock: clock(), random: random(), ..Seams::real() }
+        Seams { net: self.net.host(host), clock: self.clock.clone(), random: random(), ..Seams::real() }
     }
 
     async fn start_node(&mut self, at: usize) {

@@ -16,6 +16,10 @@ pub struct HostClock {
 }
 
 impl HostClock {
+    pub fn is_wrong(&self) -> bool {
+        self.skew_ms.load(Ordering::Relaxed) != 0
+    }
+
     /// Sets the clock skew.
     pub fn jump(&self, skew_ms: i64) {
         self.skew_ms.store(skew_ms, Ordering::Relaxed);

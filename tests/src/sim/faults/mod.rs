@@ -2,6 +2,7 @@
 //! lose power, but only one replica at a time loses its disk, and only while the others are healthy. With erasure
 //! coding, a blob rots on one machine only, and no scenario has both rot and lost disks.
 
+mod clocks;
 mod disks;
 mod hang;
 mod split;

@@ -129,6 +129,7 @@ impl Adversary {
                 self.spoilt.entry(file.clone()).or_default().insert(one);
                 Some(format!("{} of {} cannot be read", file.display(), name(one)))
             }
+            Scenario::Clocks if self.scenario == Scenario::Clocks => Some(self.skew_minority(cluster, now)),
             Scenario::Clocks => {
                 let skew_ms = *self.rng.pick(&[3_600_000, -3_600_000, 60_000, -120_000, 0]);
                 cluster.machines[one].clock.jump(skew_ms);

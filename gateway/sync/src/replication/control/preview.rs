@@ -181,7 +181,7 @@ impl Replicator {
                 continue;
             };
             let ours = ours.as_ref().map(|it| (&it.summary, &it.lock));
-            let outcome = match Loss::between(ours, (&theirs.summary, &theirs.lock), self.now_ms()) {
+            let outcome = match Loss::between(ours, (&theirs.summary, &theirs.lock), self.lock_time_ms()) {
                 Some(Loss::Version(_)) => "exists only at the standby, and is removed",
                 _ => "gets this bucket's tags, locks and ACL",
             };

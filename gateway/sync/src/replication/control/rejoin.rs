@@ -52,7 +52,7 @@ impl Replicator {
             OnDivergence::Report | OnDivergence::Accept => None,
         };
         let complete_ms = self.progress_now(&bucket).await?.complete_ms;
-        let rule = DivergenceRule { odd: link.odd, primary_era: primary.era, complete_ms, now_ms: self.now_ms() };
+        let rule = DivergenceRule { odd: link.odd, primary_era: primary.era, complete_ms, now_ms: self.lock_time_ms() };
         let totals = self.name_divergence(&bucket, &link, rule, keeper.as_mut(), Some(&named)).await?;
         let outcome = match (divergence, &totals.first_locked) {
             (OnDivergence::Report, _) if totals.named > 0 => DemotionOutcome::Diverged,
@@ -78,7 +78,8 @@ impl Replicator {
             Err(ControlError::Refused(ReplicationRefusal::NotPrimary(_))) => return Ok(false),
             primary => primary?,
         };
-        let rule = DivergenceRule { odd: link.odd, primary_era: primary.era, complete_ms: None, now_ms: self.now_ms() };
+        let rule =
+            DivergenceRule { odd: link.odd, primary_era: primary.era, complete_ms: None, now_ms: self.lock_time_ms() };
         if self.name_divergence(bucket, link, rule, None, None).await?.retained == 0 {
             return Ok(false);
         }

@@ -62,7 +62,7 @@ impl Replicator {
                 step.version().map(|it| vec![VersionId::Of(it.object.summary.seq), VersionId::Null]).unwrap_or_default()
             }
         };
-        let (view, now_ms) = (self.router().key_view(bucket, key, &named).await?, self.now_ms());
+        let (view, now_ms) = (self.router().key_view(bucket, key, &named).await?, self.lock_time_ms());
         let kept = step.version().map(|it| it.object.summary.seq);
         let removes_top = matches!(step, SentStep::Newest(_)) && view.newest.as_ref().map(|it| it.summary.seq) > kept;
         let losses = if removes_top && bucket.versioning() != Versioning::Off {
@@ -113,7 +113,7 @@ impl Replicator {
         let ours = ours.as_ref().map(|it| (&it.summary, &it.detail.lock));
         let again = theirs
             .filter(|it| it.key == *key)
-            .and_then(|it| Loss::between(ours, (&it.summary, &it.lock), self.now_ms()));
+            .and_then(|it| Loss::between(ours, (&it.summary, &it.lock), self.lock_time_ms()));
         if !is_unproven || again.as_ref() != Some(&loss) {
             return Ok(false);
         }
@@ -164,7 +164,7 @@ impl Replicator {
     ) -> Result<(), ReplicationError> {
         if !loss.is_proven_by(Proof::Change(change)) {
             Err(ReplicationError::Unsendable(NOT_OLDER))
-        } else if lock.holds(self.now_ms(), false) {
+        } else if lock.holds(self.lock_time_ms(), false) {
             Err(ReplicationError::Unsendable(COPY_LOCKED))
         } else {
             Ok(())
@@ -229,7 +229,7 @@ impl Replicator {
         };
         let (mut losses, mut after) = (Vec::new(), Seq { group: GroupId(u32::MAX), index: u64::MAX });
         loop {
-            let (page, now_ms) = (list(Some((key.to_string(), after))).await?, self.now_ms());
+            let (page, now_ms) = (list(Some((key.to_string(), after))).await?, self.lock_time_ms());
             let own = page.records.iter().filter(|record| record.key == *key);
             losses.extend(own.filter_map(|it| Loss::in_step(step, (&it.summary, &it.lock), now_ms)));
             let goes_on = |last: &&ListedRecord| {

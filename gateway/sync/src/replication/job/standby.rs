@@ -46,7 +46,7 @@ impl PassStep {
         for (ours, theirs) in &compared.pairs {
             let Some(theirs) = theirs.as_ref().filter(|theirs| keys.contains(&theirs.key)) else { continue };
             let ours = ours.as_ref().map(|ours| (&ours.summary, &ours.lock));
-            let loss = Loss::between(ours, (&theirs.summary, &theirs.lock), self.replicator.now_ms());
+            let loss = Loss::between(ours, (&theirs.summary, &theirs.lock), self.replicator.lock_time_ms());
             if let Some(loss) = loss {
                 losses.entry(&theirs.key).or_default().push(loss);
             }

@@ -102,7 +102,8 @@ impl Replicator {
             Err(error) if error.has_code(&S3ErrorCode::NoSuchKey) => return Ok(StoreComparison::Missing(difference)),
             tags => tags?,
         };
-        let drift = AttributeDrift::between(&version.head.object.detail, &there.object.detail, self.now_ms(), false);
+        let drift =
+            AttributeDrift::between(&version.head.object.detail, &there.object.detail, self.lock_time_ms(), false);
         let fixed = mark::dropped_header(&version.head, &there).map_or(StoreComparison::Equal, StoreComparison::Lacks);
         Ok(drift.name().map_or(fixed, |what| StoreComparison::Differs(difference, what)))
     }

@@ -93,7 +93,7 @@ impl Replicator {
                 }
                 Some(StoreStep::Version { object, rule, upload }) => {
                     let version = ViewedVersion::new(&self.stores.local, bucket, key, object.clone());
-                    let copy = mark::copy_of(self.site_id(bucket)?, &version.head, rule, self.now_ms());
+                    let copy = mark::copy_of(self.site_id(bucket)?, &version.head, rule, self.lock_time_ms());
                     self.send_to_bucket(bucket, &link.other, (version, copy), upload, change).await
                 }
             };
@@ -177,7 +177,7 @@ impl Replicator {
         kind: ChangeKind,
     ) -> Result<AttributeDrift, StoreError> {
         there.object.detail.tags = destination.tags(&here.key, None).await?;
-        Ok(AttributeDrift::amended_by(kind, &here.object.detail, &there.object.detail, self.now_ms()))
+        Ok(AttributeDrift::amended_by(kind, &here.object.detail, &there.object.detail, self.lock_time_ms()))
     }
 
     async fn amend_copy(

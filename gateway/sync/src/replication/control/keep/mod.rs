@@ -170,7 +170,7 @@ impl<'a> VersionKeeper<'a> {
             return Err(StoreError::Replaced);
         }
         let detail = &mut head.object.detail;
-        detail.lock = active(detail.lock, self.replicator.now_ms());
+        detail.lock = active(detail.lock, self.replicator.lock_time_ms());
         detail.metadata.retain(|(name, _)| name != MARK);
         detail.metadata.push((MARK.to_owned(), mark));
         detail.metadata.sort();

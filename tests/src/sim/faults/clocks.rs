@@ -1,0 +1,45 @@
+//! Wall clocks that go wrong.
+
+use super::{Adversary, Event};
+use crate::sim::cluster::{Cluster, name};
+
+const YEAR_MS: i64 = 365 * 86_400_000;
+/// The time that nodes get to start after the last fault.
+const RESTART_MS: u64 = 1000;
+
+impl Adversary {
+    /// Sets the clock of one machine, which is the same throughout a run. Often all machines lose power at that moment,
+    /// and one with the right time returns late.
+    pub(super) fn skew_minority(&mut self, cluster: &mut Cluster, now: u64) -> Event {
+        let count = cluster.machines.len();
+        let wrong = cluster.setup.seed as usize % count;
+        let skew_ms = *self.rng.pick(&[YEAR_MS, -YEAR_MS, -YEAR_MS, 3_600_000, -120_000, 0]);
+        cluster.machines[wrong].clock.jump(skew_ms);
+        let event = format!("the clock of {} is {skew_ms} ms off", name(wrong));
+        if self.rng.percent(40) {
+            return event;
+        }
+
+        let late = (wrong + 1) % count;
+        let outage = 2500 + self.rng.below(1500);
+        for at in 0..count {
+            cluster.cut_power(at, false, &mut self.rng);
+            self.down.push((at, now + if at == late { outage } else { 100 }));
+        }
+        format!("{event} after a power cut, and {} is down for {outage} ms", name(late))
+    }
+
+    /// After the faults, clocks may stay wrong only while they are a minority. The cluster would refuse writes otherwise.
+    pub fn correct_clocks(&self, cluster: &Cluster) -> Option<Event> {
+        self.relented_ms.filter(|ended| cluster.now_ms() >= ended + RESTART_MS)?;
+        let wrong = cluster.machines.iter().filter(|machine| machine.clock.is_wrong()).count();
+        let is_member =
+            |at: &usize| cluster.machines[*at].node.lock().as_ref().is_some_and(|it| !it.statuses().is_empty());
+        if wrong == 0 || 2 * wrong < cluster.enabled_machines().filter(is_member).count() {
+            return None;
+        }
+
+        cluster.machines.iter().for_each(|machine| machine.clock.jump(0));
+        Some("the clocks are corrected".to_owned())
+    }
+}
