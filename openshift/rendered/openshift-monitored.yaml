@@ -2236,6 +2236,23 @@ spec:
       for: 30s
       labels:
         severity: critical
+    - alert: HoldfastTimeInDoubt
+      annotations:
+        runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfasttimeindoubt
+        summary: The clocks of the machines disagree without a majority, so writes
+          are refused.
+      expr: max(holdfast_cluster_time_doubt) == 2
+      for: 1m
+      labels:
+        severity: critical
+    - alert: HoldfastClockSkew
+      annotations:
+        runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastclockskew
+        summary: The clock of node {{ $labels.node }} differs from that of most machines.
+      expr: min by (node) (holdfast_node_clock_skew_seconds) > 5
+      for: 5m
+      labels:
+        severity: warning
     - alert: HoldfastLeaderUnsteady
       annotations:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastleaderunsteady

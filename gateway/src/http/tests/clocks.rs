@@ -34,7 +34,8 @@ async fn start(clock: Outrun) -> (Harness, Arc<Keyring>) {
         { "Effect": "Allow", "Action": "s3:*", "Resource": "*",
           "Condition": { "NumericLessThan": { "aws:EpochTime": until.to_string() } } },
     ] });
-    let role = Role { policies: ["timed".to_owned()].into(), trust: String::new(), session_max_s: 3600 };
+    let trust = r#"{"Statement":{"Effect":"Allow","Principal":{"AWS":"*"},"Action":"sts:AssumeRole"}}"#;
+    let role = Role { policies: ["timed".to_owned()].into(), trust: trust.to_owned(), session_max_s: 3600 };
     let changes = vec![
         IdentityChange::Policy("timed".to_owned(), Some(policy.to_string())),
         IdentityChange::Role("app".to_owned(), Some(role)),

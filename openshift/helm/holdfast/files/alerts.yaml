@@ -78,6 +78,20 @@ groups:
         annotations:
           summary: 'Group {{ $labels.group }} has no Raft leader, so its keys cannot be written.'
           runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastnoleader
+      - alert: HoldfastTimeInDoubt
+        expr: max(holdfast_cluster_time_doubt) == 2
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: 'The clocks of the machines disagree without a majority, so writes are refused.'
+          runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfasttimeindoubt
+      - alert: HoldfastClockSkew
+        expr: min by (node) (holdfast_node_clock_skew_seconds) > 5
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The clock of node {{ $labels.node }} differs from that of most machines.'
+          runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastclockskew
       - alert: HoldfastLeaderUnsteady
         expr: max by (group) (increase(holdfast_group_term[15m])) > 5
         labels: { severity: warning }
