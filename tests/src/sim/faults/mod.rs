@@ -3,6 +3,7 @@
 //! coding, a blob rots on one machine only, and no scenario has both rot and lost disks.
 
 mod cleanup;
+mod clocks;
 mod disks;
 mod hang;
 mod split;
