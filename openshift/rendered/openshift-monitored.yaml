@@ -2388,6 +2388,14 @@ spec:
       for: 15m
       labels:
         severity: warning
+    - alert: HoldfastExpiryPaused
+      annotations:
+        runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastexpirypaused
+        summary: Expiry and history trimming are paused, so deletes may free no space.
+      expr: max(holdfast_expiry_paused) == 1
+      for: 1h
+      labels:
+        severity: warning
     - alert: HoldfastMigrationStalled
       annotations:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastmigrationstalled

@@ -283,13 +283,14 @@ fn summary(restored: &Restored, (name, data, address): &(String, PathBuf, String
     };
     format!(
         "restored {} of cluster {}: {} groups, {} blobs of {} bytes, all verified\n{skipped}{}{} is now node {name} \
-         ({address}) of a new cluster: start it first, and then the other nodes on empty directories\n",
+         ({address}) of a new cluster: start it first, and then the other nodes on empty directories\n{}\n",
         restored.name,
         restored.from_cluster,
         restored.groups,
         restored.blobs,
         restored.blob_bytes,
         restored.factor.warning(),
-        data.display()
+        data.display(),
+        restored.notice
     )
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use holdfast_replica::file::Files;
 use holdfast_replica::index::engine::{Lsm, LsmOptions};
 use holdfast_replica::node::{NodeConfig, RestoreConfig, RestoreError, RestoreProgress, RestoredNode, restore_alone};
+use holdfast_wire::expiry::PAUSE_NOTICE;
 use holdfast_wire::seam::Seams;
 use serde::{Deserialize, Serialize};
 
@@ -37,6 +38,8 @@ pub struct Restored {
     pub missing: Vec<MissingObject>,
     #[serde(flatten)]
     pub factor: FactorChange,
+    /// Says that expiry is paused in the new cluster, and how to resume it.
+    pub notice: String,
 }
 
 /// Restores into the directory that `config` names, or continues a restore that was interrupted there.
@@ -78,6 +81,7 @@ pub async fn restore(
         skipped_blobs,
         missing,
         factor,
+        notice: PAUSE_NOTICE.to_owned(),
     })
 }
 

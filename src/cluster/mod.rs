@@ -1,6 +1,7 @@
 //! A handle with which any process observes the cluster and sends requests to its groups and nodes.
 
 mod error;
+mod expiry;
 pub mod key_check;
 pub mod keys;
 pub mod machines;
@@ -22,6 +23,7 @@ use holdfast_cluster::router::{RequestModes, RouteError, Router, RouterOptions};
 use holdfast_gateway_store::remote::RemoteRegistry;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::error::CallError;
+use holdfast_wire::expiry::ExpirySwitch;
 use holdfast_wire::heartbeat::ClusterView;
 use holdfast_wire::id::{BucketId, GroupId, NodeId, ObjectKey};
 use holdfast_wire::request::{Read, Refusal, Request, Response, RootRequest, Write, WriteOutcome};
@@ -55,6 +57,8 @@ pub struct Cluster {
     clock: Arc<dyn Clock>,
     since: Arc<Mutex<StatusHistory>>,
     storage: Arc<Mutex<StorageSample>>,
+    /// `None` while the switch is unknown.
+    expiry: Arc<Mutex<Option<ExpirySwitch>>>,
     /// The remotes that this process's gateway uses.
     remotes: Option<Arc<RemoteRegistry>>,
     /// The failing remotes that hold no bucket's objects, such as destinations of replication. The cluster serves every
@@ -77,6 +81,7 @@ impl Cluster {
             clock,
             since,
             storage,
+            expiry: Arc::default(),
             remotes: None,
             dispensable: Arc::default(),
             key_check: None,
@@ -103,6 +108,9 @@ impl Cluster {
         let view = self.view()?;
         let mut status = ClusterStatus::seen(&view, &mut self.since.lock(), self.clock.unix_millis());
         status.add_storage(&self.storage.lock());
+        if let Some(switch) = *self.expiry.lock() {
+            status.add_expiry(switch);
+        }
         for (name, trouble) in self.remotes.iter().flat_map(|remotes| remotes.errors()) {
             if !self.dispensable.lock().contains(&name) {
                 status.problem(Health::Degraded, format!("remote {name}: {trouble}"));

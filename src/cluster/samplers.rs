@@ -98,7 +98,7 @@ impl Worker for ZoneSampler {
     }
 }
 
-/// Renews the sample of erasure coding.
+/// Renews the samples of erasure coding and of the pause of expiry.
 struct StorageSampler(Cluster);
 
 impl Worker for StorageSampler {
@@ -114,6 +114,7 @@ impl Worker for StorageSampler {
             return Next::After(WATCH_INTERVAL);
         }
         self.0.refresh_storage().await;
+        self.0.refresh_expiry().await;
         Next::Interval
     }
 }

@@ -97,3 +97,6 @@ pub const TENANT_FORMAT: u8 = 5;
 pub const SITE_CHANGES_FORMAT: u8 = 5;
 /// A gateway that is not a voter sends the fragments of an upload itself, and uploads of any length are sent as fragments.
 pub const GATEWAY_FRAGMENTS_FORMAT: u8 = 5;
+
+/// Expiry can be [paused](crate::expiry). Every restored or salvaged cluster has at least this format.
+pub const EXPIRY_PAUSE_FORMAT: u8 = 6;

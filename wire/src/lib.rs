@@ -22,6 +22,7 @@ pub mod due;
 pub mod encryption;
 pub mod erasure;
 pub mod error;
+pub mod expiry;
 pub mod fault;
 pub mod feed;
 pub mod format;

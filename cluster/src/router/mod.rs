@@ -12,7 +12,6 @@ mod buckets;
 mod core;
 mod delete;
 mod deletion;
-mod erasure;
 mod feed;
 mod format;
 mod gather;
@@ -33,6 +32,7 @@ mod retry;
 mod scatter;
 mod seals;
 mod site;
+mod switches;
 mod upload;
 mod write;
 

@@ -5,6 +5,7 @@ pub mod agenda;
 mod bucket_settings;
 pub mod buckets;
 mod erasure;
+mod expiry;
 pub mod feed;
 mod format;
 mod identities;

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::identities::ChangeAttempt;
 use super::{
-    Coordinator, bucket_settings, buckets, commit, erasure, format, identities, join, quota, reads, remotes,
+    Coordinator, bucket_settings, buckets, commit, erasure, expiry, format, identities, join, quota, reads, remotes,
     replication, site,
 };
 use crate::index::command::RootCommand;
@@ -43,6 +43,7 @@ fn dispatch(
         RootRequest::Migrations(bucket) => reads::migrations(coordinator, bucket, deadline).boxed(),
         RootRequest::Replications(selection) => reads::replications(coordinator, selection, deadline).boxed(),
         RootRequest::Erasure => reads::erasure(coordinator, deadline).boxed(),
+        RootRequest::Expiry => expiry::read(coordinator, deadline).boxed(),
 
         RootRequest::CreateBucket { request, name, owner, placement, tags, lock, documents } => {
             let placement = bucket_settings::initial_placement(coordinator, placement);
@@ -92,6 +93,7 @@ fn dispatch(
         RootRequest::SetErasure { request, enabled } => {
             erasure::switch(coordinator, request, enabled, deadline).boxed()
         }
+        RootRequest::SwitchExpiry { request, paused } => expiry::switch(coordinator, request, paused, deadline).boxed(),
         RootRequest::SetReplicas { request, replicas } => {
             commit(coordinator, request, RootCommand::SetReplicas { replicas }, deadline).boxed()
         }

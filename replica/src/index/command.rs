@@ -16,6 +16,7 @@ use bytes::Bytes;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::{BucketChange, Document};
 use holdfast_wire::erasure::{CodeWidth, Seat};
+use holdfast_wire::expiry::ExpirySwitch;
 use holdfast_wire::feed::{Actor, GapCause, Progress};
 use holdfast_wire::heartbeat::{Layout, NodeInfo};
 use holdfast_wire::id::{BlobId, BucketId, BucketName, ClusterId, Epoch, GroupId, NodeId, ObjectKey, RequestId};
@@ -203,6 +204,9 @@ pub enum Command {
     /// Sets the term of the site, unless the shard has a later one (shards). It must follow every copy of a bucket that
     /// the root group had before it.
     InstallTerm(SiteTerm),
+    /// Sets the switch of expiry, unless the group has a later one. While it is paused, `Expire`, `ExpireRuns`, `Forget`
+    /// and `TrimHistory` change nothing and return [`CommandOutcome::None`].
+    InstallExpiry(ExpirySwitch),
 }
 
 /// The expiry rows of one bucket that are due at the same time.
@@ -395,6 +399,8 @@ pub enum RootCommand {
     ChangeSite(SiteChange),
     /// Like [`ChangeIdentities`](Self::ChangeIdentities). It also moves identities that have outgrown one record to rows.
     EditIdentities { expect: u64, edits: Vec<IdentityEdit> },
+    /// Pauses or resumes expiry. The change is pending until the root group applies [`Command::InstallExpiry`] for it.
+    SwitchExpiry { paused: bool },
 }
 
 /// Counts of what lifecycle rules have expired.

@@ -9,9 +9,9 @@ use holdfast_wire::configuration::{BucketChange, Document};
 use holdfast_wire::encryption::format::is_kms_default;
 use holdfast_wire::feed::{FeedChange, FeedSettings};
 use holdfast_wire::format::{
-    EARLY_SPLIT_FORMAT, EXTENDED_FEED_FORMAT, HISTORY_FORMAT, IDENTITY_ROWS_FORMAT, KMS_FORMAT, LIFECYCLE_TURNS_FORMAT,
-    LOCKED_MOVE_FORMAT, OWNER_FORMAT, PIN_FORMAT, REWIND_FORMAT, SITE_CHANGES_FORMAT, SITE_FORMAT,
-    STATED_DEFAULTS_FORMAT, VOTER_BATCH_FORMAT,
+    EARLY_SPLIT_FORMAT, EXPIRY_PAUSE_FORMAT, EXTENDED_FEED_FORMAT, HISTORY_FORMAT, IDENTITY_ROWS_FORMAT, KMS_FORMAT,
+    LIFECYCLE_TURNS_FORMAT, LOCKED_MOVE_FORMAT, OWNER_FORMAT, PIN_FORMAT, REWIND_FORMAT, SITE_CHANGES_FORMAT,
+    SITE_FORMAT, STATED_DEFAULTS_FORMAT, VOTER_BATCH_FORMAT,
 };
 use holdfast_wire::identity::{IdentityChange, IdentityEdit};
 use holdfast_wire::placement::Placement;
@@ -60,6 +60,7 @@ impl Command {
             | Self::Code { .. } => 3,
             Self::ReindexSeveral { .. } | Self::ExpireRuns(_) => LIFECYCLE_TURNS_FORMAT,
             Self::InstallTerm(_) => SITE_CHANGES_FORMAT,
+            Self::InstallExpiry(_) => EXPIRY_PAUSE_FORMAT,
             Self::Resume => HISTORY_FORMAT,
             Self::RaiseFormat { .. } => 4,
             Self::Finalize { format } => (*format).max(5),
@@ -116,6 +117,7 @@ fn of_root(command: &RootCommand) -> u8 {
         | RootCommand::EndSplit { .. } => 2,
         RootCommand::SetErasure { .. } | RootCommand::SetReplicas { .. } | RootCommand::RaiseKmsFormat => 3,
         RootCommand::SetVotersOfGroups { .. } => VOTER_BATCH_FORMAT,
+        RootCommand::SwitchExpiry { .. } => EXPIRY_PAUSE_FORMAT,
         RootCommand::ChangeSite(change) => of_site_change(change),
         RootCommand::ChangeIdentities { changes, .. } => of_identities(changes),
         RootCommand::EditIdentities { edits, .. } => {

@@ -30,16 +30,28 @@ pub fn page(rows: GroupRows<'_>, bucket: &Bucket, limit: u32) -> Result<(Vec<Due
         if of != bucket.id {
             continue;
         }
-        due.extend(match what {
-            ExpiryKind::Version(name, seq) => {
-                let name = String::from_utf8(name).map_err(|_| corrupt())?;
-                let key = name.try_into().map_err(|_| corrupt())?;
-                version(rows, bucket, lifecycle, &key, seq, time_ms)?
-            }
-            ExpiryKind::Upload(id) => upload(rows, bucket, lifecycle, id, time_ms)?,
-        });
+        due.extend(scheduled(rows, bucket, lifecycle, what, time_ms)?);
     }
     Ok((due, false))
+}
+
+/// The expiration that a row calls for, if it is evaluated no earlier than `time_ms`.
+pub fn scheduled(
+    rows: GroupRows<'_>,
+    bucket: &Bucket,
+    lifecycle: &Lifecycle,
+    what: ExpiryKind,
+    time_ms: u64,
+) -> Result<Option<Due>, IndexError> {
+    match what {
+        ExpiryKind::Version(name, seq) => {
+            let corrupt = || IndexError::Corrupt { table: Table::Expiry as u8 };
+            let name = String::from_utf8(name).map_err(|_| corrupt())?;
+            let key = name.try_into().map_err(|_| corrupt())?;
+            version(rows, bucket, lifecycle, &key, seq, time_ms)
+        }
+        ExpiryKind::Upload(id) => upload(rows, bucket, lifecycle, id, time_ms),
+    }
 }
 
 fn object(rows: GroupRows<'_>, suffix: &[u8]) -> Result<Option<Object>, IndexError> {

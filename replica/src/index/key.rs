@@ -38,6 +38,7 @@
 //! 30  Expiry       time u64 | bucket u64 | 00 | key escaped | group u32 | index u64   (empty)
 //!                  time u64 | bucket u64 | 01 | upload u128                           (empty)
 //! 31  Reindex      bucket u64                                      progress of reindexing for new rules
+//! 32  ExpirySwitch –                                               revision, cause and start of a pause of expiry
 //! 40  Bodies       number u64   (the other key space)              raw bytes; the table ID is their version
 //! 50  Remotes      –                                               remotes (root)
 //! 51  Migrations   bucket u64                                      the bucket's latest migration (root)

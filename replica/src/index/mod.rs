@@ -21,6 +21,7 @@ mod delivery;
 mod due;
 pub mod engine;
 mod evicted;
+mod expiry;
 mod expiry_sweep;
 pub mod feed;
 mod history;

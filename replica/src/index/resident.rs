@@ -6,6 +6,7 @@ use std::sync::Arc;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
 use holdfast_wire::erasure::{ErasureSetting, ShardCoding};
+use holdfast_wire::expiry::ExpirySwitch;
 use holdfast_wire::history::HistoryState;
 use holdfast_wire::id::{BucketId, BucketName};
 use holdfast_wire::identity::Identities;
@@ -62,6 +63,7 @@ pub struct Resident {
     pub coding: Arc<ShardCoding>,
     /// Off in shards.
     pub erasure: ErasureSetting,
+    pub expiry: ExpirySwitch,
     /// The link to another site. `None` in shards.
     pub site: Option<Arc<SiteLink>>,
     pub site_progress: Arc<SiteProgress>,
@@ -97,6 +99,7 @@ pub struct ResidentChanges {
     pub histories: BTreeMap<BucketId, Option<HistoryState>>,
     pub coding: Option<ShardCoding>,
     pub erasure: Option<ErasureSetting>,
+    pub expiry: Option<ExpirySwitch>,
     /// `Some(None)` removes the link.
     pub site: Option<Option<Arc<SiteLink>>>,
     pub site_progress: Option<Arc<SiteProgress>>,
@@ -120,6 +123,7 @@ impl Resident {
             remotes: rows.record(&key::table(Table::Remotes))?.map(Arc::new),
             coding: rows.record(&key::table(Table::Coding))?,
             erasure: rows.record(&key::table(Table::Erasure))?,
+            expiry: rows.record(&key::table(Table::ExpirySwitch))?,
             site: Some(rows.record(&key::table(Table::Site))?.map(Arc::new)),
             site_progress: rows.record(&key::table(Table::SiteProgress))?.map(Arc::new),
             term: rows.record(&key::table(Table::SiteTerm))?,
@@ -236,6 +240,7 @@ impl Resident {
             self.splits = splits;
         }
         self.erasure = changes.erasure.unwrap_or(self.erasure);
+        self.expiry = changes.expiry.unwrap_or(self.expiry);
         if let Some(coding) = changes.coding {
             self.coding = Arc::new(coding);
         }

@@ -12,6 +12,7 @@ mod coding;
 mod cost;
 mod durability;
 mod erasure;
+mod expiry;
 mod feed;
 mod formats;
 mod golden;

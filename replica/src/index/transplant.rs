@@ -12,7 +12,6 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use holdfast_wire::erasure::{CodeWidth, CodedUsage, ErasureSetting, Seat, ShardCoding};
-use holdfast_wire::format::ERASURE_FORMAT;
 use holdfast_wire::id::{BlobId, BucketId, GroupId, NodeId};
 use holdfast_wire::migration::Migration;
 use holdfast_wire::placement::HashRange;
@@ -231,16 +230,13 @@ impl Transplant {
 }
 
 impl Index {
-    /// Sets the switch of erasure coding in a restored root group, and raises any group to the format that it needs. No
-    /// group may be running on the index. It is not durable yet on return.
+    /// Sets the switch of erasure coding in a restored root group. No group may be running on the index. It is not
+    /// durable yet on return.
     pub fn restore_erasure_switch(&self, enabled: bool, now_ms: u64) -> Result<(), IndexError> {
         let changes = self.root().is_some() && self.erasure().enabled != enabled;
         self.edit(now_ms, |draft| {
             if changes {
                 draft.put_erasure(ErasureSetting { enabled, since_ms: now_ms });
-            }
-            if enabled {
-                draft.need(ERASURE_FORMAT);
             }
             Ok(())
         })

@@ -22,6 +22,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use holdfast_wire::expiry::PauseCause;
+use holdfast_wire::format::EXPIRY_PAUSE_FORMAT;
 use holdfast_wire::heartbeat::NodeInfo;
 use holdfast_wire::id::{ClusterId, GroupId, NodeId};
 use holdfast_wire::object::{Piece, PieceSource};
@@ -33,6 +35,7 @@ use super::identity::salvage_mark;
 use super::{DiskRoom, NodeConfig, NodeIdentity, blob_dir, cluster_mismatch, log_salt, log_start};
 use crate::blob::BlobStore;
 use crate::file::{self, Files, NodeSpace};
+use crate::format::Format;
 use crate::index::engine::Engine;
 use crate::index::{Index, RootRecord, reconcile_buckets};
 use crate::log::{Log, LogOptions};
@@ -148,6 +151,7 @@ impl Salvage {
     pub async fn look(&self) -> Result<SurvivingData, SalvageError> {
         let index = self.newest_replica(GroupId::ROOT, None, SalvageMode::Preview)?.ok_or(SalvageError::NoRoot)?.index;
         let (root, remotes) = (index.root().ok_or(SalvageError::NoRoot)?, index.remotes());
+        let format = index.format();
         drop(index);
         let unseen = |place: &GroupPlacement| SurvivingGroup {
             group: place.group,
@@ -166,6 +170,7 @@ impl Salvage {
             nodes: root.layout.nodes.iter().map(|node| node.name.clone()).collect(),
             running: cluster_mismatch::kin(&self.before, &others, &self.config, &self.seams).await,
             replicas: root.replicas,
+            format,
             groups,
             remotes: remotes.stores.keys().cloned().collect(),
             rebuild,
@@ -258,6 +263,8 @@ impl Salvage {
         let buckets = held.get(&GroupId::ROOT).map(Index::buckets).unwrap_or_default();
         let highest = held.values().filter_map(|index| index.applied().position).map(|at| at.index).max();
         let start = log_start::after(highest.unwrap_or(0), &self.seams);
+        let format = Format::open(self.files.clone(), data.clone(), self.config.secret.clone())?;
+        format.need(EXPIRY_PAUSE_FORMAT.into()).map_err(data_error)?;
         let mut lost = Vec::new();
         // Root comes last, because a repeated salvage needs its shard map to find the remaining work.
         for place in map.groups.iter().rev() {
@@ -266,10 +273,12 @@ impl Salvage {
             let only = BTreeSet::from([node]);
             let members =
                 |at| MemberSets { position: Some(at), voters: vec![only.clone()], nodes: only.clone() }.encode();
+            let pause = |index: &Index| index.begin_paused(PauseCause::Salvage, self.seams.clock.unix_millis());
             let position = match held.remove(&group) {
                 Some(index) => {
                     lost.extend(self.drop_lost_objects(&index, absent.remove(&group).unwrap_or_default()).await?);
                     index.forget_coding(self.seams.clock.unix_millis()).map_err(failed)?;
+                    pause(&index).map_err(failed)?;
                     let position = Position { index: start, ..index.applied().position.unwrap_or_default() };
                     let change = |root: &mut RootRecord| {
                         root.layout.map = map.clone();
@@ -284,6 +293,7 @@ impl Salvage {
                     index
                         .begin_empty(position, &members(position), &buckets, self.seams.clock.unix_millis())
                         .map_err(failed)?;
+                    pause(&index).and_then(|()| index.persist()).map_err(failed)?;
                     position
                 }
             };

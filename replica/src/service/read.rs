@@ -94,7 +94,7 @@ fn bucket_of(read: &Read) -> Option<BucketId> {
         Read::Deleted(list) => Some(list.bucket),
         Read::History(query) => query.bucket(),
         Read::Usage { bucket } | Read::Census { bucket } => *bucket,
-        Read::UsagePage { .. } | Read::UsageOf(_) => None,
+        Read::UsagePage { .. } | Read::UsageOf(_) | Read::Overdue { .. } => None,
     }
 }
 
@@ -225,6 +225,12 @@ async fn answer(handler: &Handler, group: &Arc<RaftGroup>, read: Read, asked: Op
         Read::Census { bucket } => {
             let scan = CensusScan::new(reader.clone(), bucket).map_err(CallError::unavailable)?;
             Ok((Response::Done, census::body(scan)))
+        }
+        Read::Overdue { limit } => {
+            let now_ms = handler.member.now_ms();
+            let overdue = blocking(|| index.overdue(now_ms, limit as usize)).map_err(CallError::unavailable)?;
+            fits(index.range())?;
+            done(Response::Overdue(overdue))
         }
         Read::Due { bucket, limit } => {
             let Some(home) = index.bucket(bucket) else { return done(Response::NotRead(NotRead::NoSuchBucket)) };

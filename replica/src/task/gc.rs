@@ -207,10 +207,11 @@ impl GarbageCollector {
         let (index, cursor) = (group.index(), group.index().trash_cursor()?);
         // A change of leader applies an entry, so the group does not stay idle if this node becomes its leader.
         Ok(!index.trash(cursor, before(self.settings.grace), 1)?.is_empty()
+            || group.leads() && index.reader().is_collectable(at_ms.saturating_sub(TRASH_MS))?
             || group.leads()
+                && !index.is_expiry_paused()
                 && (index.reader().forget_batch(before(self.settings.undelete), 1)?.is_some()
-                    || !index.due_histories(at_ms).is_empty()
-                    || index.reader().is_collectable(at_ms.saturating_sub(TRASH_MS))?))
+                    || !index.due_histories(at_ms).is_empty()))
     }
 
     async fn collect(&self, group: &RaftGroup, full: bool, pace: PurgePace, activity: &Activity) {
@@ -250,7 +251,7 @@ impl GarbageCollector {
         let grace = if full { 0 } else { self.settings.undelete.as_millis() as u64 };
         let overdue_ms = self.custody.member.now_ms().saturating_sub(grace);
         let until = Instant::now() + PURGE_TIME_BUDGET;
-        while Instant::now() < until {
+        while Instant::now() < until && !group.index().is_expiry_paused() {
             let batch = group.index().reader().forget_batch(overdue_ms, pace.batch_objects);
             let Some(before_ms) = batch.map_err(|error| error.to_string())? else { break };
             let deadline = Instant::now() + PROPOSAL_TIMEOUT;
@@ -268,7 +269,7 @@ impl GarbageCollector {
         let until = Instant::now() + PURGE_TIME_BUDGET;
         loop {
             let due = group.index().due_histories(now_ms);
-            if due.is_empty() {
+            if due.is_empty() || group.index().is_expiry_paused() {
                 return Ok(());
             }
             for bucket in due {

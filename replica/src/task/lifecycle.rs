@@ -117,6 +117,9 @@ impl LifecycleWorker {
             self.run(group, command).await?;
             has_worked = true;
         }
+        if group.index().is_expiry_paused() {
+            return Ok(has_worked);
+        }
 
         let now_ms = self.member.now_ms();
         let limit = group.index().reader().expiry_batch(now_ms, EXPIRE_BATCH_SIZE).map_err(CallError::unavailable)?;
@@ -203,7 +206,9 @@ impl Worker for LifecycleWorker {
                 Ok(false) => {
                     let nothing_due_by = |ms| {
                         let reader = group.index().reader();
-                        matches!((reader.expiry_batch(ms, 1), reader.has_expired_marks(ms)), (Ok(0), Ok(false)))
+                        let expires_nothing =
+                            group.index().is_expiry_paused() || matches!(reader.expiry_batch(ms, 1), Ok(0));
+                        expires_nothing && matches!(reader.has_expired_marks(ms), Ok(false))
                     };
                     self.idle.scanned(id, applied, now_ms, nothing_due_by);
                 }

@@ -101,6 +101,8 @@ impl RootWorker {
                 propose(member, None, RootCommand::UpdateNode { node }, deadline).await?;
             }
         }
+        // The survey waits for every shard, and must not keep a pause from those that respond.
+        self.coordinator.install_expiry(deadline).await?;
         if !self.state.surveyed {
             let survey = self.state.survey.get_or_insert_with(|| ShardSurvey::new(root.index()));
             self.state.installed = survey.finish(&self.coordinator, deadline).await?;

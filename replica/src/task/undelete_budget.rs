@@ -32,7 +32,7 @@ const INLINE_BYTES: u64 = 64 << 10;
 pub async fn enforce(custody: &Custody, until: Instant, pace: PurgePace, activity: &Activity) -> Result<(), String> {
     let mut groups = custody.member.groups();
     loop {
-        groups.retain(|group| group.index().kept().objects > 0);
+        groups.retain(|group| group.index().kept().objects > 0 && !group.index().is_expiry_paused());
         if groups.is_empty() || Instant::now() >= until {
             return Ok(());
         }
@@ -90,7 +90,7 @@ async fn purge(member: &Member, group: &RaftGroup, before_ms: u64, pace: PurgePa
     loop {
         let batch =
             group.index().reader().forget_batch(before_ms, pace.batch_objects).map_err(CallError::unavailable)?;
-        let Some(before_ms) = batch else { return Ok(()) };
+        let Some(before_ms) = batch.filter(|_| !group.index().is_expiry_paused()) else { return Ok(()) };
         let deadline = Instant::now() + PURGE_TIMEOUT;
         push(member, group.id(), &Command::Forget { before_ms }, deadline).await?;
         group.wait_applied(group.read_index(deadline).await?, deadline).await?;

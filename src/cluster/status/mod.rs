@@ -6,6 +6,7 @@ mod diagnosis;
 mod disk_faults;
 pub mod disks;
 pub mod drain;
+pub mod expiry;
 mod facts;
 pub mod feeds;
 pub mod format;
@@ -33,6 +34,7 @@ use serde::{Deserialize, Serialize};
 
 use bucket_history::HistoryStatus;
 use disks::DiskView;
+use expiry::ExpiryView;
 pub use facts::leader;
 use feeds::FeedView;
 use format::FormatView;
@@ -113,6 +115,9 @@ pub struct ClusterStatus {
     /// Erasure coding and disk usage. Absent until the root group has reported whether erasure coding is on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<StorageStatus>,
+    /// Whether expiry is paused. Absent while the root group does not respond.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expiry: Option<ExpiryView>,
     /// The objects whose data the responding nodes can neither supply nor rebuild: about 100 at most for each shard.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unreadable: Vec<UnreadableObjectView>,
@@ -325,6 +330,7 @@ impl ClusterStatus {
             groups: facts::groups(view),
             rebuilds: Vec::new(),
             storage: None,
+            expiry: None,
             unreadable: Vec::new(),
             clusters: Vec::new(),
             feeds: Vec::new(),

@@ -6,6 +6,7 @@ use std::fmt;
 use holdfast_wire::metrics::{MetricsPage, unlabeled};
 
 use crate::cluster::status::disks::{DiskState, DiskView};
+use crate::cluster::status::expiry::ExpiryState;
 use crate::cluster::status::rebuild::RebuildView;
 use crate::cluster::status::storage::StorageStatus;
 use crate::cluster::status::{ClusterStatus, Health, MemberView, NodeView, RaftGroupView};
@@ -96,6 +97,11 @@ pub fn collect(page: &mut MetricsPage<'_>, status: &ClusterStatus) -> fmt::Resul
         "holdfast_cluster_format",
         "Data format of the cluster, which `holdfast cluster finalize` raises.",
         status.format.iter().flat_map(|format| unlabeled(u64::from(format.current))),
+    )?;
+    page.gauge(
+        "holdfast_expiry_paused",
+        "Whether expiry and history trimming are paused, at least in some shards.",
+        status.expiry.iter().flat_map(|expiry| unlabeled(u64::from(expiry.state != ExpiryState::Running))),
     )?;
     for (name, help, read) in NODES {
         page.gauge(

@@ -157,7 +157,8 @@ pub async fn status(admin: Arc<Admin>, request: RouteRequest) -> Result<ClusterS
     if with_clusters || admin.cluster.has_used_erasure() {
         admin.cluster.refresh_storage().await;
     }
-    let key_reports = admin.cluster.gateway_keys().await.reports;
+    let (gateway_keys, ()) = tokio::join!(admin.cluster.gateway_keys(), admin.cluster.refresh_expiry());
+    let key_reports = gateway_keys.reports;
     let are_keys_checked = admin.cluster.await_key_check().await;
     let mut status = admin.cluster.status().ok_or(OperationError::NoView)?;
     admin.cluster.name_unreadable(&mut status).await;

@@ -11,6 +11,8 @@ use holdfast_replica::file::{Files, RealFiles};
 use holdfast_replica::node::{
     LostObject, RebuildPreview, Salvage, SalvageError, SurvivingData, SurvivingGroup, format,
 };
+use holdfast_wire::expiry::PAUSE_NOTICE;
+use holdfast_wire::format::EXPIRY_PAUSE_FORMAT;
 use holdfast_wire::seam::Seams;
 use indicatif::HumanBytes;
 use serde::Serialize;
@@ -67,6 +69,10 @@ struct SalvageReport {
     running: Vec<String>,
     #[serde(flatten)]
     factor: FactorChange,
+    /// The data format of the old cluster.
+    former_format: u8,
+    /// Says that expiry is paused in the new cluster, and how to resume it.
+    notice: &'static str,
     groups: Vec<SalvagedGroup>,
     /// The remotes, which lose their secrets and must be added again.
     remotes: Vec<String>,
@@ -95,7 +101,7 @@ struct SalvageReport {
 
 impl SalvageReport {
     fn new(remains: SurvivingData, salvage: &Salvage, config: &Config) -> Self {
-        let SurvivingData { cluster, nodes, running, replicas, groups, remotes, rebuild, warnings } = remains;
+        let SurvivingData { cluster, nodes, running, replicas, format, groups, remotes, rebuild, warnings } = remains;
         let RebuildPreview { blobs, room, lost_blobs, lost, .. } = rebuild;
         let group = |SurvivingGroup { group, range, copy, source, missing_blobs }: SurvivingGroup| SalvagedGroup {
             id: group.0,
@@ -111,6 +117,8 @@ impl SalvageReport {
             nodes,
             running,
             factor: FactorChange { former_replicas: replicas, replicas: config.replicas },
+            former_format: format,
+            notice: PAUSE_NOTICE,
             groups,
             remotes,
             rebuilt_blobs: blobs,
@@ -171,6 +179,13 @@ impl SalvageReport {
         }
         text.extend(self.blobs_warning.iter().chain(&self.warnings).map(|warning| format!("Warning: {warning}.\n")));
         text += &self.factor.warning();
+        if self.former_format < EXPIRY_PAUSE_FORMAT {
+            text += &format!(
+                "Warning: the salvage raises the data format from {} to {EXPIRY_PAUSE_FORMAT} to pause expiry. Older \
+                 releases cannot run the new cluster's nodes or gateways.\n",
+                self.former_format
+            );
+        }
         text + "Writes that other nodes acknowledged after these times without this node are lost, and cannot be \
          listed.\n"
     }
@@ -194,6 +209,7 @@ impl SalvageReport {
         for remote in &self.remotes {
             text += &format!("remote {remote} is not contacted until you add it again with `holdfast remote add`\n");
         }
+        text += &format!("{}\n", self.notice);
         text + &format!(
             "{} is now node {} ({}) of a new cluster: start it first, and then the other nodes on empty \
              directories\n",

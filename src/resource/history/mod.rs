@@ -26,6 +26,7 @@ use crate::admin::{Admin, AdminError, InvalidInput};
 use crate::cluster::OperationError;
 use crate::cluster::status::ClusterStatus;
 use crate::cluster::status::bucket_history::HistoryStatus;
+use crate::resource::lifecycle::pause;
 use crate::text::timestamp;
 
 /// The status reports the sizes as unknown if the shards take longer than this.
@@ -79,6 +80,8 @@ pub struct HistoryTotals {
     latest_ms: u64,
     /// The number of shards that record changes.
     recording: usize,
+    /// Whether trimming is paused, so that the history may reach beyond its window.
+    is_paused: bool,
 }
 
 impl HistoryTotals {
@@ -91,7 +94,7 @@ impl HistoryTotals {
 
     /// The start of the window. The horizon may be older, but only until the next erasure.
     fn earliest_ms(&self, window: HistoryWindow, now_ms: u64) -> u64 {
-        self.horizon_ms.max(now_ms.saturating_sub(window.ms()))
+        if self.is_paused { self.horizon_ms } else { self.horizon_ms.max(now_ms.saturating_sub(window.ms())) }
     }
 }
 
@@ -113,6 +116,9 @@ pub async fn is_available(admin: &Admin) -> Result<bool, AdminError> {
 pub async fn change(admin: &Admin, name: &str, change: HistoryChange) -> Result<Bucket, AdminError> {
     if !is_available(admin).await? {
         return Err(AdminError::conflict(HistoryError::NotFinalized));
+    }
+    if matches!(change, HistoryChange::Shorten(_)) {
+        pause::require_running(admin).await?;
     }
     admin.change_bucket(name, BucketChange::History(change)).await
 }
@@ -140,6 +146,7 @@ pub async fn view(admin: &Admin, bucket: &Bucket) -> Result<HistoryView, AdminEr
 /// Fails unless every shard records the bucket's changes.
 pub async fn totals(admin: &Admin, bucket: &Bucket) -> Result<HistoryTotals, AdminError> {
     require_window(bucket)?;
+    admin.cluster.refresh_expiry().await;
     let all = all_totals(admin, &[bucket.id]).await?;
     all.get(&bucket.id).copied().ok_or_else(|| AdminError::conflict(HistoryError::Starting(bucket.name.to_string())))
 }
@@ -172,6 +179,7 @@ async fn totals_of_batch(admin: &Admin, buckets: &[BucketId]) -> Result<BTreeMap
         }
     }
     all.retain(|_, totals| totals.recording == shards);
+    all.values_mut().for_each(|totals| totals.is_paused = admin.cluster.is_expiry_paused());
     Ok(all)
 }
 

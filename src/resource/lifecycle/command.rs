@@ -3,13 +3,14 @@
 use clap::{Args, Subcommand};
 use serde_json::Value;
 
+use super::pause::command::{ResumeArgs, pause};
 use crate::command::api::{ApiArgs, encode};
 use crate::command::output::{cell, records};
 use crate::command::{CommandResult, Program, Run, examples};
 
-/// Show lifecycle rules and preview expirations
+/// Show lifecycle rules, and preview, pause or resume expiry
 #[derive(Debug, Args)]
-#[command(after_help = examples(&["holdfast lifecycle show reports", "holdfast lifecycle dry-run reports"]))]
+#[command(after_help = examples(&["holdfast lifecycle show reports", "holdfast lifecycle dry-run reports", "holdfast lifecycle resume"]))]
 pub struct LifecycleCommand {
     #[command(subcommand)]
     action: LifecycleAction,
@@ -32,6 +33,9 @@ enum LifecycleAction {
         #[arg(long, value_name = "COUNT")]
         limit: Option<u32>,
     },
+    /// Stop lifecycle expiry, history trimming and the purge of deleted objects in all buckets
+    Pause,
+    Resume(ResumeArgs),
 }
 
 impl Run for LifecycleCommand {
@@ -43,6 +47,8 @@ impl Run for LifecycleCommand {
                 let query = limit.map(|limit| format!("?limit={limit}")).unwrap_or_default();
                 api.show_as(&format!("{}/due{query}", path(&name)), preview).await
             }
+            LifecycleAction::Pause => pause(api).await,
+            LifecycleAction::Resume(args) => args.run(api).await,
         })
     }
 }
@@ -60,6 +66,9 @@ fn text(response: &Value) -> String {
     let mut text: String = rules.iter().map(|rule| format!("{}: {}\n", cell(&rule["id"]), sentence(rule))).collect();
     if rules.is_empty() {
         text += "no rules\n";
+    }
+    if response["paused"] == true {
+        text += "paused: nothing expires until `holdfast lifecycle resume`\n";
     }
     if response["indexing"] == true {
         text += "indexing: the rules do not apply to all existing objects yet\n";

@@ -1,6 +1,7 @@
 //! Lifecycle rules, the progress of expiration, and a preview of what will expire.
 
 pub mod command;
+pub mod pause;
 pub mod routes;
 pub mod rules;
 
@@ -31,6 +32,8 @@ pub struct LifecycleView {
     pub day_seconds: u64,
     /// Whether objects that existed before the rules are still being indexed.
     pub indexing: bool,
+    /// Whether expiry is known to be paused in the whole cluster.
+    pub paused: bool,
     pub done: LifecycleStatsView,
 }
 
@@ -105,6 +108,7 @@ async fn due_pages(admin: &Admin, bucket: &Bucket, limit: u32) -> Result<Vec<Due
 pub async fn show(admin: &Admin, name: &str) -> Result<LifecycleView, AdminError> {
     let bucket = admin.bucket(name).await?;
     let pages = due_pages(admin, &bucket, 0).await?;
+    admin.cluster.refresh_expiry().await;
     let nodes: BTreeMap<_, LifecycleReport> = pages.iter().map(|page| page.done).collect();
     let sum = |of: fn(&LifecycleReport) -> u64| nodes.values().map(of).sum();
     let last_ms = nodes.values().map(|report| report.last_ms).max().filter(|ms| *ms > 0);
@@ -113,6 +117,7 @@ pub async fn show(admin: &Admin, name: &str) -> Result<LifecycleView, AdminError
         rules: lifecycle.map(|lifecycle| lifecycle.rules.iter().map(rules::entry).collect()).unwrap_or_default(),
         day_seconds: lifecycle.map_or(admin.day_ms, |lifecycle| lifecycle.day_ms) / 1000,
         indexing: pages.iter().any(|page| page.indexing),
+        paused: admin.cluster.is_expiry_paused(),
         done: LifecycleStatsView {
             objects: sum(|report| report.objects),
             versions: sum(|report| report.versions),

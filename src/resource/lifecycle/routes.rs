@@ -1,7 +1,8 @@
-//! `/v1/buckets/{name}/lifecycle`.
+//! `/v1/buckets/{name}/lifecycle` and `/v1/lifecycle`.
 
 use http::Method;
 
+use super::pause::{self, PAUSE_PATH, RESUME_PATH, overdue};
 use crate::admin::route::{Right, Route, RouteSpec};
 
 const RIGHT: Right = Right::Bucket(&["s3:GetLifecycleConfiguration", "s3:ListBucketVersions"]);
@@ -28,5 +29,18 @@ pub fn routes() -> Vec<Route> {
         .json(|admin, request| async move {
             super::due(&admin, request.parameter(0), request.limit(DEFAULT_LIMIT)?).await
         }),
+        RouteSpec::new(
+            Method::POST,
+            PAUSE_PATH,
+            "lifecycle pause",
+            "Pause lifecycle expiry, history trimming and purges, and respond when every shard has stopped them",
+        )
+        .json(|admin, _| async move { pause::pause(&admin).await }),
+        RouteSpec::new(Method::GET, RESUME_PATH, "lifecycle resume", "Count what the end of the pause would remove")
+            .json(|admin, _| async move { overdue::preview(&admin).await }),
+        // Resuming erases histories, which no S3 key may be able to do.
+        RouteSpec::new(Method::POST, RESUME_PATH, "lifecycle resume", "End the pause, which removes what is overdue")
+            .right(Right::Nobody)
+            .json(|admin, _| async move { pause::resume(&admin).await }),
     ]
 }

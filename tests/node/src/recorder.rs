@@ -47,6 +47,7 @@ impl RecordedRequests {
                 | RootRequest::Replications(_)
                 | RootRequest::SiteSettings { .. }
                 | RootRequest::ReadSite { .. }
+                | RootRequest::Expiry
                 | RootRequest::Erasure => {}
                 _ => self.root_changes += 1,
             },

@@ -1,6 +1,7 @@
 //! The restore drill of docs/disaster-recovery.md: back up a running cluster, destroy it, and restore a new one.
 
 mod damage;
+mod paused;
 mod together;
 
 use std::collections::BTreeMap;

@@ -21,6 +21,7 @@ use crate::deleted::DeletedPage;
 use crate::due::DuePage;
 use crate::encryption::rewrap::SealPage;
 use crate::erasure::ErasureSetting;
+use crate::expiry::{ExpirySwitch, ShardOverdue};
 use crate::feed::{FeedRequest, FeedResponse};
 use crate::handover::{Handover, HandoverRequest};
 use crate::heartbeat::ClusterView;
@@ -220,4 +221,8 @@ pub enum Response {
     BucketPage(BucketPage<Bucket>),
     /// To [`RootRequest::ReadSite`]. The settings have no identities; those follow from the update.
     SiteReading(Box<SiteReading>, Box<IdentityUpdate>),
+    /// To [`RootRequest::Expiry`] and [`RootRequest::SwitchExpiry`].
+    Expiry(ExpirySwitch),
+    /// To [`Read::Overdue`].
+    Overdue(ShardOverdue),
 }

@@ -115,6 +115,11 @@ pub enum Read {
     /// As [`Get`](Self::Get), but the replica may send a [`ReadPlan`](super::ReadPlan) in place of bytes that it would
     /// have to assemble. Only for a cluster with [`GATHER_FORMAT`](crate::format::GATHER_FORMAT).
     Gather(GetObject),
+    /// Counts what a [pause](crate::expiry) holds back. Requires format 6.
+    Overdue {
+        /// Maximum number of rows of each kind to read.
+        limit: u32,
+    },
 }
 
 impl Read {

@@ -220,6 +220,14 @@ pub enum RootRequest {
         copy: IdentityStamp,
         query: SiteQuery,
     },
+    /// Reads the [switch](crate::expiry) that pauses expiry (linearizable). Release 0.3.0 cannot read it.
+    Expiry,
+    /// Pauses or resumes expiry. Returns once every shard has this change or a later one. Requires format 6.
+    SwitchExpiry {
+        /// The idempotency key, which retries reuse.
+        request: RequestId,
+        paused: bool,
+    },
 }
 
 /// The reason why the root group rejects a request.

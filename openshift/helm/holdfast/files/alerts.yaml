@@ -191,6 +191,13 @@ groups:
         annotations:
           summary: 'LDAP synchronization is failing, so people who have left may keep their access, and others will lose it.'
           runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastldapsyncfailing
+      - alert: HoldfastExpiryPaused
+        expr: max(holdfast_expiry_paused) == 1
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: 'Expiry and history trimming are paused, so deletes may free no space.'
+          runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastexpirypaused
       - alert: HoldfastMigrationStalled
         expr: max by (bucket) (holdfast_migration_waiting) > 0
         for: 30m

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::erasure::ErasureSetting;
+use holdfast_wire::expiry::ExpirySwitch;
 use holdfast_wire::feed::Actor;
 use holdfast_wire::id::{BlobId, BucketId, ClusterId, GroupId, NodeId, ObjectKey, Seq};
 use holdfast_wire::object::{Object, Piece, PieceSource};
@@ -369,6 +370,15 @@ impl<'a> Draft<'a> {
     pub fn put_erasure(&mut self, setting: ErasureSetting) {
         self.put(key::table(Table::Erasure), &setting);
         self.changes.resident.erasure = Some(setting);
+    }
+
+    pub fn expiry(&self) -> ExpirySwitch {
+        self.changes.resident.expiry.unwrap_or(self.resident.expiry)
+    }
+
+    pub fn put_expiry(&mut self, switch: ExpirySwitch) {
+        self.put(key::table(Table::ExpirySwitch), &switch);
+        self.changes.resident.expiry = Some(switch);
     }
 
     pub fn feed(&self, bucket: BucketId) -> Option<Feed> {

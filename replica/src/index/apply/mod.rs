@@ -8,6 +8,7 @@ mod code;
 mod copy;
 mod draft;
 mod erasure;
+mod expiry;
 mod feed;
 mod gc;
 mod history;
@@ -42,7 +43,7 @@ use holdfast_wire::object::NewBody;
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::replication::{Era, SiteRole};
 use holdfast_wire::request::{Refusal, Write, WriteOutcome};
-pub use lifecycle::due as due_of;
+pub use lifecycle::{due as due_of, in_force as rules_in_force};
 pub use multipart::PART_MIN;
 pub use root::add_node;
 pub use split::split_obstacle;
@@ -86,6 +87,13 @@ pub fn apply(draft: &mut Draft<'_>, command: Command) -> Result<CommandOutcome, 
         Command::Root(command) => root::apply(draft, command),
         Command::ClearMigration { bucket } => migration::clear(draft, bucket),
         Command::ClearMarks => replication::marks::clear(draft),
+        Command::InstallExpiry(switch) => Ok(expiry::install(draft, switch)),
+        // The proposer may not have known of the pause yet.
+        Command::Expire { .. } | Command::ExpireRuns(_) | Command::Forget { .. } | Command::TrimHistory { .. }
+            if draft.expiry().pause.is_some() =>
+        {
+            Ok(CommandOutcome::None)
+        }
         Command::Expire { limit } => lifecycle::expire(draft, limit),
         Command::Reindex { bucket, limit } => lifecycle::reindex(draft, bucket, limit),
         Command::ReindexSeveral { buckets, limit } => lifecycle::reindex_several(draft, &buckets, limit),

@@ -20,7 +20,7 @@ use holdfast_wire::site::SiteMember;
 
 use super::draft::Draft;
 use super::layout::{change_layout, moved};
-use super::{erasure, feed, migration, remote, replication, split};
+use super::{erasure, expiry, feed, migration, remote, replication, split};
 use crate::index::IndexError;
 use crate::index::command::{CommandOutcome, RootCommand};
 use crate::index::key::{self, Table};
@@ -104,6 +104,7 @@ fn decide(draft: &mut Draft<'_>, command: RootCommand) -> Result<CommandOutcome,
         RootCommand::ChangeMigration(change) => Ok(migration::root::change(draft, change)?),
         RootCommand::ChangeReplication { bucket, change } => Ok(replication::link::change(draft, bucket, change)?),
         RootCommand::SetErasure { enabled } => erasure::switch(draft, enabled),
+        RootCommand::SwitchExpiry { paused } => Ok(expiry::switch(draft, paused)),
         RootCommand::SetReplicas { replicas } => erasure::set_replicas(draft, replicas),
         RootCommand::RaiseKmsFormat => Ok(CommandOutcome::Done),
         RootCommand::ChangeSite(change) => Ok(replication::site::change(draft, change)?),

@@ -63,6 +63,8 @@ pub enum Table {
     Expiry = 0x30,
     /// Reindexing progress of buckets whose lifecycle rules have changed.
     Reindex = 0x31,
+    /// Whether expiry is paused.
+    ExpirySwitch = 0x32,
     /// Object data that is stored inline in the index.
     Bodies = 0x40,
     /// Remotes, which are other S3 stores.
@@ -143,6 +145,7 @@ impl Table {
         Self::Coding,
         Self::Expiry,
         Self::Reindex,
+        Self::ExpirySwitch,
         Self::Bodies,
         Self::Remotes,
         Self::Migrations,

@@ -60,6 +60,7 @@ impl Placements {
             | Table::Requests
             | Table::Format
             | Table::Reindex
+            | Table::ExpirySwitch
             | Table::Resumptions
             | Table::SiteTerm
             | Table::FinishedAt

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use holdfast_wire::error::CallError;
+use holdfast_wire::expiry::PAUSE_NOTICE;
 use holdfast_wire::id::NodeId;
 use holdfast_wire::request::TrailingField;
 use holdfast_wire::transport::Client;
@@ -78,6 +79,7 @@ pub(in crate::node) async fn run(factory: &HostFactory, log: &Log, blobs: &BlobS
     node.wait_for_others(&plan, id).await;
     stamp.set(NodeIdentity::joined(plan.cluster, id, config.name.clone()))?;
     tracing::info!(cluster = %plan.cluster, node = %id, "finished the restore; starting as a member of the new cluster");
+    tracing::warn!("{PAUSE_NOTICE}");
     target::clean_up(&**files, config)
 }
 

@@ -29,6 +29,11 @@ pub enum RestoreError {
          their directories to start again"
     )]
     OtherPlan(String),
+    #[error(
+        "an earlier release, which does not pause expiry, has begun this restore. Finish it with that release, or \
+         restore onto empty directories with this release on every node"
+    )]
+    OlderPlan,
     #[error("`restore-erasure = on` needs `replicas` from 3 to 7, but it is {0}")]
     Uncodable(u8),
     #[error(
@@ -80,6 +85,7 @@ impl RestoreError {
             Self::Unfinished { .. } | Self::Io { .. } | Self::Format(_) | Self::Identity(_) | Self::Open(_) => true,
             Self::Taken(_)
             | Self::OtherPlan(_)
+            | Self::OlderPlan
             | Self::Uncodable(_)
             | Self::Exposed(_)
             | Self::Room(_)

@@ -8,6 +8,7 @@ use holdfast_wire::erasure::CodeWidth;
 use holdfast_wire::heartbeat::Layout;
 use holdfast_wire::id::{BucketId, ClusterId, GroupId, NodeId};
 use holdfast_wire::placement::GroupPlacement;
+use holdfast_wire::trailing::TrailingField;
 use serde::{Deserialize, Serialize};
 
 use super::size::{Size, UNCODED_MAX};
@@ -41,6 +42,8 @@ pub struct RestorePlan {
     pub now_ms: u64,
     /// The replication factor of the cluster that was backed up.
     pub former_replicas: u8,
+    /// Absent from the plans of releases up to 0.3.0, whose nodes build other rows from the same backup.
+    pub pauses_expiry: TrailingField<bool>,
 }
 
 /// What a new group gets from the backup.
@@ -127,6 +130,10 @@ impl RestorePlan {
 
     /// Checks that the node's settings ask for nothing else, and returns its ID.
     pub fn check(&self, config: &NodeConfig) -> Result<NodeId, RestoreError> {
+        if self.pauses_expiry.0 != Some(true) {
+            return Err(RestoreError::OlderPlan);
+        }
+
         let differs = |what: String| Err(RestoreError::OtherPlan(what));
         if let Some(restore) = &config.restore {
             if restore.backup.as_ref().is_some_and(|name| *name != self.backup.name) {

@@ -8,6 +8,7 @@ use holdfast_wire::erasure::CodeWidth;
 use holdfast_wire::heartbeat::{Layout, NodeInfo};
 use holdfast_wire::id::{ClusterId, Epoch, GroupId, NodeId};
 use holdfast_wire::placement::{GroupPlacement, ShardMap};
+use holdfast_wire::trailing::TrailingField;
 
 use super::fit::{Disks, Room, Shortage};
 use super::plan::{PlannedGroup, RestorePlan};
@@ -110,6 +111,7 @@ impl<'a> Planner<'a> {
             buckets: self.root.buckets().iter().map(|bucket| bucket.id).collect(),
             now_ms: seams.clock.unix_millis(),
             former_replicas: self.old.replicas,
+            pauses_expiry: TrailingField(Some(true)),
         })
     }
 

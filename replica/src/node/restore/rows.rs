@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use holdfast_wire::format::ERASURE_FORMAT;
+use holdfast_wire::expiry::PauseCause;
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::placement::GroupPlacement;
 
@@ -67,7 +67,7 @@ pub async fn install(
 
     for group in arriving {
         let (id, planned) = (group.place.group, shared.clone());
-        let format = group.transplant.format().max(if plan.erasure { ERASURE_FORMAT } else { 1 });
+        let format = group.transplant.format();
         target.format.need(format.into()).map_err(RestoreError::at(&target.config.data))?;
         let position = target.lane.run(move || activate(group, &planned)).await.map_err(RestoreError::in_group(id))?;
         let log = target.log.group(id);
@@ -108,6 +108,7 @@ fn activate(Arriving { place, index, transplant }: Arriving, plan: &RestorePlan)
         drop_deleted_buckets(&index, |id| plan.buckets.contains(&id), plan.now_ms)?;
     }
     index.restore_erasure_switch(plan.erasure, plan.now_ms)?;
+    index.begin_paused(PauseCause::Restore, plan.now_ms)?;
     index.persist()?;
     Ok(position)
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use holdfast_wire::format::EXPIRY_PAUSE_FORMAT;
 use holdfast_wire::id::NodeId;
 use holdfast_wire::seam::Seams;
 
@@ -75,6 +76,9 @@ impl Target<'_> {
                 "the restore may take more than 80 % of this node's free space; little will be left for writes"
             );
         }
+
+        // This comes first, so that no node of an older release can fetch the plan and restore without the pause.
+        self.format.need(EXPIRY_PAUSE_FORMAT.into()).map_err(RestoreError::at(&self.config.data))?;
         plan.save(&**self.files, &self.config.data, &self.config.name)
     }
 

@@ -96,6 +96,8 @@ pub struct SurvivingData {
     pub running: Vec<String>,
     /// Its replication factor.
     pub replicas: u8,
+    /// Its data format.
+    pub format: u8,
     /// Its groups, root first.
     pub groups: Vec<SurvivingGroup>,
     /// The names of its remotes, whose secrets a salvage removes.

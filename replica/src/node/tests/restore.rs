@@ -1,5 +1,6 @@
 //! A cut of a running cluster, and another cluster made of it.
 
+mod paused;
 mod together;
 
 use std::collections::{BTreeMap, BTreeSet};

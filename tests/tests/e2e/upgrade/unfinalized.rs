@@ -12,8 +12,8 @@ use http::Method;
 
 use super::load::Load;
 use super::rollout::{
-    OLD_FORMAT, Programs, UNFINALIZED_FORMAT, has_format, replace_gateway, replace_node, replace_nodes, start_with,
-    stop,
+    NEW_FORMAT, OLD_FORMAT, Programs, UNFINALIZED_FORMAT, has_format, replace_gateway, replace_node, replace_nodes,
+    start_with, stop,
 };
 use super::sites::{fails_over_and_back, needs_no_pass};
 use super::{GATEWAY, finalize, three_nodes};
@@ -146,7 +146,17 @@ async fn each_release_restores_a_backup_of_the_other() -> Test {
     let old_backups = tempfile::tempdir()?;
     golden::back_up_first(&programs.previous, old_backups.path()).await?;
 
-    let upgraded = restore(&programs.current, old_backups.path()).await?;
+    // The previous release would ignore the pause, so it must not open the directories.
+    let paused = restore(&programs.current, old_backups.path()).await?;
+    has_format(&paused.cluster, NEW_FORMAT).await?;
+    let expiry = paused.json("lifecycle resume --dry-run").await?["expiry"].take();
+    must(expiry["state"] == "paused", expiry.to_string())?;
+    drop(paused);
+
+    let mut upgraded = restore(&programs.previous, old_backups.path()).await?;
+    replace_nodes(&mut upgraded, &programs.current).await?;
+    let (code, output) = upgraded.attempt("lifecycle pause").await?;
+    must(code == Some(1) && output.contains("holdfast cluster finalize"), output)?;
     programs.can_roll_back(&upgraded).await?;
     create_tenant(&upgraded).await?;
 
