@@ -9,7 +9,7 @@ import { confirm, note, trouble } from "./dialog.js";
 /** @typedef {{to: string, prefix: string, keep_new: boolean}} Rewind */
 /** @typedef {{key: string, action: keyof typeof ACTIONS, bytes: number, error?: string}} Change */
 /** A page of the server's report, or the sum of several.
- * @typedef {{restored: number, replaced: number, deleted: number, failed: number, keys: Change[], undo_to: string, progress: number, next: string | null}} Report */
+ * @typedef {{restored: number, replaced: number, deleted: number, failed: number, keys: Change[], restricted?: {key: string, change: string}[], undo_to: string, progress: number, next: string | null}} Report */
 
 /** In the order in which they are listed. */
 const ACTIONS = { delete: "Delete", replace: "Replace", restore: "Restore" };
@@ -111,6 +111,7 @@ async function readPages(place, doing, request, stopped) {
       const page = await request(total.next ?? undefined);
       for (const kind of /** @type {const} */ (["restored", "replaced", "deleted", "failed"])) total[kind] += page[kind];
       total.keys = [...total.keys, ...page.keys].sort((a, b) => rank(a) - rank(b) || (a.key < b.key ? -1 : 1)).slice(0, SHOWN);
+      total.restricted = [...total.restricted ?? [], ...page.restricted ?? []].slice(0, SHOWN + 1);
       total.undo_to ||= page.undo_to;
       total.progress = page.progress;
       total.next = page.next;
@@ -134,6 +135,7 @@ function previewOf(rewind, total, apply) {
     el("p", {}, `${several(changed(total), "object")} would change: ${counts(total)}.`),
     total.failed > 0 && el("p", { class: "trouble" }, `${several(total.failed, "object")} cannot be rewound.`),
     keyTable(total.keys, changed(total) + total.failed),
+    restrictions(total),
     changed(total) > 0 && el("div", {}, el("button", { type: "button", class: "danger", onclick: apply }, icon("undo"), `Rewind ${several(changed(total), "object")}`))];
 }
 
@@ -150,7 +152,16 @@ function resultOf(total, error) {
   return [el("h3", {}, title),
     el("p", {}, `${error ? "At least " : ""}${several(changed(total), "object")} changed: ${counts(total)}.`),
     !!error && trouble(error),
+    restrictions(total),
     total.failed > 0 && [el("p", { class: "trouble" }, `${several(total.failed, "object")} could not be rewound.`), keyTable(total.keys, total.failed)]];
+}
+
+/** @param {Report} total */
+function restrictions({ restricted = [] }) {
+  return restricted.length > 0 && el("div", {},
+    el("p", {}, "So that access does not widen, these objects come back with other grants or tags:"),
+    el("ul", { class: "keys" }, restricted.slice(0, SHOWN).map(({ key, change }) => el("li", {}, el("span", {}, key, " ", el("small", {}, change))))),
+    restricted.length > SHOWN && hint(`Showing the first ${count(SHOWN)}. A preview with holdfast rewind lists all.`));
 }
 
 /** @param {Change[]} keys @param {number} all how many there are */

@@ -46,6 +46,7 @@ use self::backlog::Backlog;
 use self::claim::Claim;
 use self::class::Class;
 use self::kubernetes::Kubernetes;
+pub use self::observe::is_emptying;
 use self::provisioner::Provisioner;
 use self::record::Record;
 use self::watch::Watcher;

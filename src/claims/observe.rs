@@ -166,7 +166,7 @@ pub async fn store(
     if known.is_own && record.deletes && !facts.has_user {
         let usage = bucket::quota::usage(admin, Some(&record.bucket)).await?;
         known.is_empty = usage.iter().all(|usage| usage.objects == 0 && usage.versions == 0);
-        known.holds_history = known.has_history && history::totals(admin, &found).await?.usage.objects > 0;
+        known.holds_history = known.has_history && history::totals(admin, &found).await?.usage.bytes > 0;
     }
     facts.bucket = Some(known);
     Ok(facts)
@@ -198,9 +198,14 @@ fn bucket_facts(bucket: &Bucket, id: &ClaimId) -> Result<BucketFacts, AdminError
         quota: bucket.configuration.quota.unwrap_or_default(),
         has_object_lock: bucket.configuration.lock.is_some(),
         is_linked: is_replicated || ShardBucketState::of(bucket) != ShardBucketState::Here,
-        is_emptying: bucket.configuration.lifecycle == emptying_rules()?,
+        is_emptying: is_emptying(bucket)?,
         is_empty: false,
     })
+}
+
+/// Whether the bucket is being emptied because its claim was deleted.
+pub fn is_emptying(bucket: &Bucket) -> Result<bool, AdminError> {
+    Ok(bucket.configuration.lifecycle == emptying_rules()?)
 }
 
 /// The rules under which every object, version and delete marker expires within seconds, unless it is locked.

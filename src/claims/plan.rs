@@ -213,6 +213,8 @@ fn reclaim(record: &Record, bucket: &BucketFacts, has_claim: bool) -> Decision {
         BucketFacts { is_emptying: true, .. } if stays || bucket.is_linked => BucketStep::StopEmptying,
         _ if stays => return Ok(None),
         BucketFacts { is_linked: true, .. } => return Err(Problem::Linked(name())),
+        // The rule also tells a rewind that whatever it restores would be deleted again.
+        BucketFacts { is_emptying: false, holds_history: true, .. } => BucketStep::StartEmptying,
         BucketFacts { is_empty: true, holds_history: true, .. } => return Err(Problem::History(name())),
         BucketFacts { is_empty: true, .. } => BucketStep::Delete,
         BucketFacts { is_emptying: false, .. } => BucketStep::StartEmptying,

@@ -76,7 +76,11 @@ fn a_class_starts_a_history_which_delays_the_deletion_of_the_bucket() {
     let next = plan::bind(&claim, &claim.label, &unbound, Quota::default(), &with_bucket(own.clone()), outputs);
     assert_eq!(next, Ok(Some(Step::Bucket(BucketStep::StartHistory(7)))));
 
-    let emptied = with_bucket(BucketFacts { is_empty: true, holds_history: true, ..own });
+    let empty = BucketFacts { is_empty: true, holds_history: true, ..own };
+    let next = plan::release(Some(&claim), Some(&record), &with_bucket(empty.clone()));
+    assert_eq!(next, Ok(Some(Step::Bucket(BucketStep::StartEmptying))), "without the rule, a rewind would succeed");
+
+    let emptied = with_bucket(BucketFacts { is_emptying: true, ..empty });
     assert_eq!(plan::release(Some(&claim), Some(&record), &emptied), Err(Problem::History("photos".to_owned())));
     assert!(class(json!({ "historyDays": "0" })).parameters.unwrap_err().starts_with("historyDays"));
 }

@@ -2,7 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::id::{BucketId, ObjectKey, Seq};
+use crate::id::{BucketId, GroupId, ObjectKey, Seq};
+use crate::trailing::TrailingField;
 
 /// The reason why an object was removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -81,13 +82,30 @@ pub struct RetainedUsage {
     pub bytes: u64,
 }
 
-/// The path that takes a [`PurgedQuery`] and returns the [`PurgedKeys`] that a node knows of. Older releases refuse it.
+/// The path that takes a [`PurgedQuery`] and returns a [`PurgeReport`]. Older releases refuse it.
 pub const PURGED: &str = "/undelete/purged";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PurgedQuery {
     pub bucket: BucketId,
     pub prefix: String,
+}
+
+/// What a node knows about recent purges.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PurgeReport {
+    pub keys: Vec<PurgedKeys>,
+    /// The shards that the node has, each with the purges that it may have missed. Release 0.3.0 does not send it.
+    pub gaps: TrailingField<Vec<(GroupId, Option<PurgeGap>)>>,
+}
+
+/// A replica that was built from a snapshot or a backup knows nothing of earlier purges.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct PurgeGap {
+    /// In Unix milliseconds.
+    pub until_ms: u64,
+    /// Whether that is within the undelete window.
+    pub is_recent: bool,
 }
 
 /// One key, or some of the keys in a range, whose newest retained objects were recently purged.

@@ -97,3 +97,6 @@ pub const TENANT_FORMAT: u8 = 5;
 pub const SITE_CHANGES_FORMAT: u8 = 5;
 /// A gateway that is not a voter sends the fragments of an upload itself, and uploads of any length are sent as fragments.
 pub const GATEWAY_FRAGMENTS_FORMAT: u8 = 5;
+
+/// A history records earlier ACLs and tags and the setbacks of the clock, and its changes count toward the usage.
+pub const HISTORY_DETAIL_FORMAT: u8 = 6;

@@ -7,7 +7,9 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::bucket::Bucket;
-use crate::id::{BucketId, ObjectKey, Seq};
+use crate::id::{BlobId, BucketId, ObjectKey, Seq};
+use crate::recovery::{ShardTimes, StepDetail, UndeleteSource};
+use crate::trailing::TrailingField;
 
 /// The longest window, in days.
 pub const DAYS_MAX: u32 = 3650;
@@ -15,6 +17,11 @@ pub const DAYS_MAX: u32 = 3650;
 pub const SLOTS_MAX: u32 = 500;
 /// A retained object counts as at least this many bytes, so that a quota also bounds the rows of empty objects.
 pub const RETAINED_BYTES_MIN: u64 = 4096;
+/// A change counts as this many bytes, in addition to its key and the ACL and tags that it records.
+pub const CHANGE_BYTES: u64 = 256;
+/// How far ahead of the leader's clock a rewind may be recorded. The time comes from a client's cursor, and a key's later
+/// changes cannot be recorded before it.
+pub const LEAD_MAX_MS: u64 = 5000;
 /// A page of a plan ends once its steps copy this many bytes of inline bodies, because its write blocks the shard.
 pub const PAGE_INLINE_BYTES: u64 = 2 << 20;
 
@@ -62,8 +69,8 @@ pub enum HistoryChange {
 pub struct HistoryUsage {
     /// The number of removed objects that it holds.
     pub objects: u64,
-    /// Their size in bytes, before encryption, and at least [`RETAINED_BYTES_MIN`] for each. It is also part of the
-    /// bucket's [`Usage`](crate::usage::Usage).
+    /// Their size in bytes, before encryption, and at least [`RETAINED_BYTES_MIN`] for each, plus that of the changes
+    /// since format 6. It is also part of the bucket's [`Usage`](crate::usage::Usage).
     pub bytes: u64,
     /// The number of recorded changes.
     pub changes: u64,
@@ -116,6 +123,11 @@ impl HistoryState {
         self.keep_ms.map_or(u64::MAX, |keep_ms| now_ms.saturating_sub(keep_ms).max(self.horizon_ms))
     }
 
+    /// Whether the shard replaces one that was lost before [`oldest_ms`](Self::oldest_ms), and lacks its changes.
+    pub fn replaces_lost_shard(&self) -> bool {
+        self.horizon_ms == 0
+    }
+
     /// Whether there may be something to erase.
     pub fn is_due(&self, now_ms: u64) -> bool {
         self.keep_ms.is_none() || self.oldest_ms.is_some_and(|oldest_ms| oldest_ms <= self.cutoff_ms(now_ms))
@@ -129,13 +141,27 @@ pub enum HistoryQuery {
     States(Vec<BucketId>),
     Activity(ActivityQuery),
     Plan(RewindQuery),
+    /// Release 0.3.0 cannot read this query and the following ones, which need no history.
+    Times(BucketId),
+    /// What an undelete would restore. Without `seq`, it is the newest object.
+    Source {
+        bucket: BucketId,
+        key: ObjectKey,
+        seq: Option<Seq>,
+    },
+    /// Which of these blobs the shard's members cannot supply. Files are read for `read_ms`, and then only opened.
+    Unreadable {
+        blobs: Vec<BlobId>,
+        read_ms: u32,
+    },
 }
 
 impl HistoryQuery {
     /// The bucket that it concerns; `None` if there may be several.
     pub fn bucket(&self) -> Option<BucketId> {
         match self {
-            Self::States(_) => None,
+            Self::States(_) | Self::Unreadable { .. } => None,
+            Self::Times(bucket) | Self::Source { bucket, .. } => Some(*bucket),
             Self::Activity(query) => Some(query.bucket),
             Self::Plan(query) => Some(query.bucket),
         }
@@ -187,6 +213,9 @@ pub enum HistoryResponse {
     TooOld {
         horizon_ms: u64,
     },
+    Times(ShardTimes),
+    Source(Box<UndeleteSource>),
+    Unreadable(Vec<BlobId>),
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -194,6 +223,8 @@ pub struct RewindPlan {
     /// Few enough for one [`Rewind`]. It may be empty although more pages follow.
     pub steps: Vec<PlannedStep>,
     pub next: Option<HistoryPosition>,
+    /// One entry for each step. Release 0.3.0 sends none.
+    pub details: TrailingField<Vec<StepDetail>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

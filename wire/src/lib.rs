@@ -42,6 +42,7 @@ pub mod placement;
 pub mod planted;
 pub mod protocol_versions;
 pub mod race;
+pub mod recovery;
 pub mod relations;
 pub mod remote;
 pub mod replication;

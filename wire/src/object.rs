@@ -130,6 +130,12 @@ pub struct Object {
 }
 
 impl Object {
+    /// The blobs among its pieces.
+    pub fn blobs(&self) -> Vec<BlobId> {
+        let blob = |piece: &Piece| if let PieceSource::Blob(blob) = piece.source { Some(blob) } else { None };
+        self.detail.pieces.iter().filter_map(blob).collect()
+    }
+
     /// The checksum kept with the object.
     pub fn checksum(&self) -> Option<Checksum> {
         let (algorithm, kind) = self.summary.checksum?;

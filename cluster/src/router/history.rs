@@ -1,23 +1,28 @@
-//! Reads the plan of a rewind, shard by shard, as [`seals`](super::seals) reads wrapped keys.
+//! Sends the queries of rewinds and undeletes, shard by shard, as [`seals`](super::seals) reads wrapped keys.
 
-use holdfast_wire::history::{HistoryQuery, HistoryResponse, RewindQuery};
+use holdfast_wire::error::CallError;
+use holdfast_wire::format::HISTORY_DETAIL_FORMAT;
+use holdfast_wire::history::{HistoryQuery, HistoryResponse};
 use holdfast_wire::placement::HashRange;
 use holdfast_wire::request::{NotRead, Read, Response};
 
 use super::{RouteError, Router};
 
 impl Router {
-    /// A page of the plan in the shard that holds `point`, and that shard's range.
-    pub async fn plan_rewind(
+    /// The response of the shard that holds `point`, and that shard's range; `None` if its leader runs a release that
+    /// does not know the query.
+    pub async fn query_history(
         &self,
         point: u64,
-        query: RewindQuery,
-    ) -> Result<(HistoryResponse, HashRange), RouteError> {
-        let shard = self.read_at(point, &Read::History(HistoryQuery::Plan(query))).await?;
-        match shard.result.map_err(|error| RouteError::SlowDown(format!("shard {}: {error}", shard.group)))?.0 {
-            Response::History(response) => Ok((*response, shard.range)),
-            Response::NotRead(NotRead::NoSuchBucket) => Err(RouteError::NoSuchBucket),
-            other => Err(self.core.unexpected_response(&other)),
+        query: HistoryQuery,
+    ) -> Result<Option<(HistoryResponse, HashRange)>, RouteError> {
+        let shard = self.read_at(point, &Read::History(query)).await?;
+        match shard.result.map(|(response, ..)| response) {
+            Ok(Response::History(response)) => Ok(Some((*response, shard.range))),
+            Ok(Response::NotRead(NotRead::NoSuchBucket)) => Err(RouteError::NoSuchBucket),
+            Ok(other) => Err(self.core.unexpected_response(&other)),
+            Err(CallError::Malformed { .. }) if !self.core.view().has_format(HISTORY_DETAIL_FORMAT) => Ok(None),
+            Err(error) => Err(RouteError::SlowDown(format!("shard {}: {error}", shard.group))),
         }
     }
 }

@@ -192,7 +192,9 @@ fn moved_to(write: &mut Write, id: BucketId, same_shard: impl Fn() -> bool) -> b
             true
         }
         Write::Copy(_) | Write::CopyPart(_) | Write::Undelete(_) | Write::Ingest(_) => false,
-        Write::Replicate(_) | Write::Differs(_) | Write::Rewrap(_) | Write::Rewind(_) => false,
+        Write::Replicate(_) | Write::Differs(_) | Write::Rewrap(_) | Write::Rewind(_) | Write::RestrictedRewind(..) => {
+            false
+        }
     }
 }
 

@@ -31,6 +31,7 @@ pub(crate) mod intact;
 pub(crate) mod leases;
 pub(crate) mod missing;
 pub(crate) mod pending;
+pub(crate) mod probe;
 pub(crate) mod proof;
 pub(crate) mod report;
 pub(crate) mod share;

@@ -9,9 +9,9 @@ use holdfast_wire::configuration::{BucketChange, Document};
 use holdfast_wire::encryption::format::is_kms_default;
 use holdfast_wire::feed::{FeedChange, FeedSettings};
 use holdfast_wire::format::{
-    EARLY_SPLIT_FORMAT, EXTENDED_FEED_FORMAT, HISTORY_FORMAT, IDENTITY_ROWS_FORMAT, KMS_FORMAT, LIFECYCLE_TURNS_FORMAT,
-    LOCKED_MOVE_FORMAT, OWNER_FORMAT, PIN_FORMAT, REWIND_FORMAT, SITE_CHANGES_FORMAT, SITE_FORMAT,
-    STATED_DEFAULTS_FORMAT, VOTER_BATCH_FORMAT,
+    EARLY_SPLIT_FORMAT, EXTENDED_FEED_FORMAT, HISTORY_DETAIL_FORMAT, HISTORY_FORMAT, IDENTITY_ROWS_FORMAT, KMS_FORMAT,
+    LIFECYCLE_TURNS_FORMAT, LOCKED_MOVE_FORMAT, OWNER_FORMAT, PIN_FORMAT, REWIND_FORMAT, SITE_CHANGES_FORMAT,
+    SITE_FORMAT, STATED_DEFAULTS_FORMAT, VOTER_BATCH_FORMAT,
 };
 use holdfast_wire::identity::{IdentityChange, IdentityEdit};
 use holdfast_wire::placement::Placement;
@@ -85,6 +85,7 @@ fn of_write(write: &Write) -> u8 {
         Write::Replicate(step) if step.is_move() => 4,
         Write::Replicate(_) | Write::Differs(_) | Write::Rewrap(_) => 3,
         Write::Rewind(_) => REWIND_FORMAT,
+        Write::RestrictedRewind(..) => HISTORY_DETAIL_FORMAT,
     };
     kind.max(of_kms(write.needs_kms_format()))
 }

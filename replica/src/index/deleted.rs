@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use holdfast_wire::deleted::{DeletedObject, DeletedPage, ListDeleted};
+use holdfast_wire::id::{BucketId, ObjectKey, Seq};
 use holdfast_wire::object::Object;
+use holdfast_wire::recovery::UndeleteSource;
 
 use super::engine::{KeySpace, behind};
 use super::key::{self, ExpiryKey, ExpiryKind, Table};
@@ -69,6 +71,38 @@ pub fn is_superseded<Rows: Iterator<Item = GroupRow>>(
         }
     }
     Ok(false)
+}
+
+impl IndexReader {
+    /// The retained object `seq`. Without `seq`, the newest object that is retained or behind a delete marker.
+    pub fn undelete_source(
+        &self,
+        bucket: BucketId,
+        key: &ObjectKey,
+        seq: Option<Seq>,
+    ) -> Result<UndeleteSource, IndexError> {
+        let name = key.as_str().as_bytes();
+        let current_ms = self.object(bucket, key)?.map(|current| current.summary.modified_ms);
+        let prefix = seq.map_or_else(|| key::deleted_of(bucket, name), |seq| key::deleted(bucket, name, seq));
+        let retained = match self.rows().under(&prefix).next().transpose()? {
+            Some((suffix, value)) => Some(read(&suffix, record::decode_deleted(&value))?.1),
+            None => None,
+        };
+
+        if seq.is_none() && current_ms.is_none() {
+            for row in self.rows().under(&key::versions_of(bucket, name)) {
+                let (suffix, value) = row?;
+                let version = read(&suffix, record::decode_object(&value))?;
+                if retained.as_ref().is_some_and(|retained| retained.summary.seq > version.summary.seq) {
+                    break;
+                }
+                if !version.summary.marker {
+                    return Ok(UndeleteSource { object: Some(version), is_behind_marker: true, current_ms });
+                }
+            }
+        }
+        Ok(UndeleteSource { object: retained, is_behind_marker: false, current_ms })
+    }
 }
 
 impl Index {

@@ -1,12 +1,14 @@
 //! Queries on the histories of buckets: their sizes, their activity, and the plan of a rewind.
 
+use holdfast_wire::format::HISTORY_DETAIL_FORMAT;
 use holdfast_wire::history::{
-    ActivityQuery, ChangeCounts, HistoryPosition, HistoryQuery, HistoryResponse, HistoryState, HistoryUsage,
-    PAGE_INLINE_BYTES, PlannedStep, RewindPlan, RewindQuery, RewindStep, SLOTS_MAX,
+    ActivityQuery, ChangeCounts, HistoryPosition, HistoryResponse, HistoryState, HistoryUsage, PAGE_INLINE_BYTES,
+    PlannedStep, RewindPlan, RewindQuery, RewindStep, SLOTS_MAX,
 };
 use holdfast_wire::id::{BucketId, ObjectKey, Seq};
 use holdfast_wire::object::{Object, PieceSource};
 use holdfast_wire::planted::PlantedBug;
+use holdfast_wire::recovery::{ClockSetback, ObjectAccess, RestoredObject, StepDetail};
 
 use super::batch::PIECES;
 use super::engine::{KeySpace, behind};
@@ -14,6 +16,7 @@ use super::key::history::{BEFORE_SUBJECT, HistoryKey};
 use super::key::{self, Table};
 use super::record::{self, KeyChange, LastChange};
 use super::rows::{GroupRows, read};
+use super::setbacks::{self, Setbacks};
 use super::{Index, IndexError, IndexReader};
 
 /// A page of a plan ends after this many rows, or this many steps. Tests use fewer, so that their plans have pages.
@@ -29,6 +32,30 @@ impl Index {
         due.into_iter().map(|(bucket, _)| *bucket).collect()
     }
 
+    /// The buckets whose histories need an entry to record that a setback of the clock has begun or passed.
+    pub fn unrecorded_setbacks(&self, now_ms: u64) -> Result<Vec<BucketId>, IndexError> {
+        if self.format() < HISTORY_DETAIL_FORMAT || self.0.state.read().resident.histories.is_empty() {
+            return Ok(Vec::new());
+        }
+        let mut suspects: Vec<BucketId> = {
+            let state = self.0.state.read();
+            let ahead = state.resident.histories.iter().filter(|(_, history)| setbacks::is_ahead(history, now_ms));
+            ahead.map(|(bucket, _)| *bucket).collect()
+        };
+        let reader = self.reader();
+        for row in reader.rows().under(&key::table(Table::Setbacks)) {
+            suspects.extend(key::read_bucket(&row?.0));
+        }
+
+        let mut unrecorded = Vec::new();
+        for bucket in suspects {
+            if reader.setbacks(bucket, now_ms)? != Setbacks::load(reader.rows(), bucket)?.list {
+                unrecorded.push(bucket);
+            }
+        }
+        Ok(unrecorded)
+    }
+
     /// The size of all histories.
     pub fn history_usage(&self) -> HistoryUsage {
         let state = self.0.state.read();
@@ -37,27 +64,34 @@ impl Index {
 }
 
 impl IndexReader {
-    pub fn query_history(&self, query: &HistoryQuery) -> Result<HistoryResponse, IndexError> {
-        let rows = self.rows();
-        let buckets = match query {
-            HistoryQuery::States(buckets) => buckets.clone(),
-            HistoryQuery::Activity(_) | HistoryQuery::Plan(_) => Vec::from_iter(query.bucket()),
-        };
-        let found: Result<Vec<_>, _> = buckets.into_iter().map(|bucket| states(rows, Some(bucket))).collect();
-        let states = found?.concat();
-        let recording = states.first().map(|(_, history)| *history).filter(|history| history.keep_ms.is_some());
+    /// The states of those of these buckets that have a history.
+    pub fn history_states(&self, buckets: &[BucketId]) -> Result<Vec<(BucketId, HistoryState)>, IndexError> {
+        let found: Result<Vec<_>, _> = buckets.iter().map(|bucket| states(self.rows(), Some(*bucket))).collect();
+        Ok(found?.concat())
+    }
 
-        Ok(match (query, recording) {
-            (HistoryQuery::States(_), _) => HistoryResponse::States(states),
-            (_, None) => HistoryResponse::Off,
-            (HistoryQuery::Activity(query), Some(history)) => {
-                HistoryResponse::Activity(activity(rows, query, history.totals)?)
-            }
-            (HistoryQuery::Plan(query), Some(HistoryState { horizon_ms, .. })) if query.to_ms < horizon_ms => {
-                HistoryResponse::TooOld { horizon_ms }
-            }
-            (HistoryQuery::Plan(query), Some(history)) => HistoryResponse::Plan(plan(rows, query, history.latest_ms)?),
-        })
+    pub fn history_activity(&self, query: &ActivityQuery) -> Result<HistoryResponse, IndexError> {
+        let Some(history) = self.recording(query.bucket)? else { return Ok(HistoryResponse::Off) };
+        activity(self.rows(), query, history.totals).map(HistoryResponse::Activity)
+    }
+
+    pub fn plan_rewind(&self, query: &RewindQuery, now_ms: u64) -> Result<HistoryResponse, IndexError> {
+        let Some(history) = self.recording(query.bucket)? else { return Ok(HistoryResponse::Off) };
+        if query.to_ms < history.horizon_ms {
+            return Ok(HistoryResponse::TooOld { horizon_ms: history.horizon_ms });
+        }
+        plan(self.rows(), query, history.latest_ms, &self.setbacks(query.bucket, now_ms)?).map(HistoryResponse::Plan)
+    }
+
+    /// The setbacks of the clock, including one that no entry has recorded yet.
+    pub fn setbacks(&self, bucket: BucketId, now_ms: u64) -> Result<Vec<ClockSetback>, IndexError> {
+        let Some(history) = self.recording(bucket)? else { return Ok(Vec::new()) };
+        Ok(Setbacks::load(self.rows(), bucket)?.at(self.rows(), bucket, &history, now_ms)?.list)
+    }
+
+    fn recording(&self, bucket: BucketId) -> Result<Option<HistoryState>, IndexError> {
+        let history: Option<HistoryState> = self.rows().record(&key::bucket(Table::Histories, bucket))?;
+        Ok(history.filter(|history| history.keep_ms.is_some()))
     }
 }
 
@@ -100,7 +134,12 @@ fn activity(rows: GroupRows<'_>, query: &ActivityQuery, totals: ChangeCounts) ->
 }
 
 /// Reads only the changes after the time. The first of them for a key names the object that the key had then.
-fn plan(rows: GroupRows<'_>, query: &RewindQuery, latest_ms: u64) -> Result<RewindPlan, IndexError> {
+fn plan(
+    rows: GroupRows<'_>,
+    query: &RewindQuery,
+    latest_ms: u64,
+    setbacks: &[ClockSetback],
+) -> Result<RewindPlan, IndexError> {
     let corrupt = || IndexError::Corrupt { table: Table::History as u8 };
     let at = |time_ms| key::history::at(Table::History, query.bucket, time_ms);
     let until_ms = query.after.as_ref().map_or(latest_ms, |after| after.until_ms);
@@ -119,10 +158,13 @@ fn plan(rows: GroupRows<'_>, query: &RewindQuery, latest_ms: u64) -> Result<Rewi
         let (suffix, value) = row?;
         let HistoryKey { time_ms, key, retained } = key::history::read(&suffix).ok_or_else(corrupt)?;
         if retained.is_none() && key.as_str().starts_with(&query.prefix) {
-            let KeyChange { before, since_ms } = read(&suffix, record::decode(&value))?;
+            let KeyChange { before, since_ms, access } = read(&suffix, record::decode(&value))?;
             let is_first = since_ms <= query.to_ms || PlantedBug::LaterChangeRewound.is_planted();
-            if is_first && (before.is_some() || !query.keep_new) {
-                page.add(rows, query.bucket, key, before)?;
+            let doubts = setbacks.iter().filter(|setback| setback.may_postdate(time_ms, query.to_ms));
+            if is_first && let Some(exact_ms) = doubts.map(|setback| setback.exact_ms).min() {
+                page.add_misdated(key, exact_ms);
+            } else if is_first && (before.is_some() || !query.keep_new) {
+                page.add(rows, query.bucket, key, before, access.0)?;
             }
         }
 
@@ -147,6 +189,17 @@ impl PlanPage {
         self.plan.steps.len() == PAGE_STEPS || self.pieces >= PIECES || self.inline_bytes >= PAGE_INLINE_BYTES
     }
 
+    fn push(&mut self, planned: PlannedStep, detail: StepDetail) {
+        self.plan.steps.push(planned);
+        self.plan.details.0.get_or_insert_default().push(detail);
+    }
+
+    /// No object has this step's target, so it also fails if a gateway of release 0.3.0 sends it.
+    fn add_misdated(&mut self, key: ObjectKey, exact_ms: u64) {
+        let step = RewindStep { key, current: None, target: Some(Seq::default()) };
+        self.push(PlannedStep { step, size: 0, is_lost: true }, StepDetail::Misdated { exact_ms });
+    }
+
     /// Adds the step that gives a key the object `target`, unless the key has that object or a restored copy of it.
     fn add(
         &mut self,
@@ -154,6 +207,7 @@ impl PlanPage {
         bucket: BucketId,
         key: ObjectKey,
         target: Option<Seq>,
+        earlier: Option<ObjectAccess>,
     ) -> Result<(), IndexError> {
         let current = object_at(rows, &key::object(bucket, key.as_str().as_bytes()))?;
         let current_seq = current.as_ref().map(|object| object.summary.seq);
@@ -174,9 +228,21 @@ impl PlanPage {
         }
         self.pieces += current.as_ref().map_or(0, |current| current.detail.pieces.len().saturating_sub(1));
 
+        let detail = source.as_ref().map_or(StepDetail::None, |source| {
+            StepDetail::Restores(Box::new(RestoredObject {
+                owner: source.summary.owner.clone(),
+                blobs: source.blobs(),
+                stored: ObjectAccess::of(source),
+                earlier,
+                current: current.as_ref().map(ObjectAccess::of),
+            }))
+        });
+        // A restricted rewind carries ACLs and tags in its log entry.
+        self.inline_bytes += record::encode(&detail).len() as u64;
+
         let is_lost = target.is_some() && source.is_none();
         let size = if target.is_some() { source } else { current }.map_or(0, |object| object.summary.size);
-        self.plan.steps.push(PlannedStep { step: RewindStep { key, current: current_seq, target }, size, is_lost });
+        self.push(PlannedStep { step: RewindStep { key, current: current_seq, target }, size, is_lost }, detail);
         Ok(())
     }
 }

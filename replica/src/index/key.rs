@@ -61,6 +61,7 @@
 //!                  bucket u64 | time u64 | 01 | group u32 | index u64 | key   (empty; an object in Deleted)
 //! 72  LastChanges  bucket u64 | key                                time of the key's last change, what it restored
 //! 73  Activity     bucket u64 | time u64                           totals of writes and deletes before that second
+//! 74  Setbacks     bucket u64                                      the times at which the clock went backwards
 //! ```
 //!
 //! Numbers are big-endian, so they sort correctly as bytes. An object key at the end of a row key is stored unchanged,

@@ -3,26 +3,28 @@
 //! Each node keeps one local row for each shard, and writes it together with the purge. Such purges happen when space is
 //! short, so the row is bounded: neighbouring keys are merged into ranges. It stays when the shard splits or moves away.
 //!
-//! Deleted keys that expire normally are noted too. That happens all the time, so they have a much smaller row.
+//! Objects that expire normally are noted too. That happens all the time, so they have a much smaller row.
+//!
+//! A snapshot brings no notes, so its installation leaves a [`PurgeGap`].
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use holdfast_wire::deleted::{PurgedKeys, PurgedQuery};
+use holdfast_wire::deleted::{PurgeGap, PurgedKeys, PurgedQuery};
 use holdfast_wire::id::{BucketId, GroupId, ObjectKey, Seq};
 
-use super::engine::{KeySpace, Mutation};
+use super::engine::{Durability, KeySpace, Mutation};
 use super::key::{self, local};
 use super::rows::GroupRows;
 use super::{Index, IndexError, record};
 
 /// The size of a shard's row, which its buckets share equally. Each of them keeps at least one range.
 const ROW_BYTES: usize = 128 << 10;
-/// The size of the row of expired keys, and the number of buckets in it.
-const EXPIRED_BYTES: usize = 4 << 10;
-const EXPIRED_BUCKETS: usize = 32;
+/// The size of the row of expired keys, and the number of lists in it, of which a bucket has two.
+const EXPIRED_BYTES: usize = 8 << 10;
+const EXPIRED_BUCKETS: usize = 64;
 /// The size of a range without its keys.
 const RANGE_BYTES: usize = 16;
 
@@ -71,6 +73,25 @@ impl Index {
         Ok(ranges.filter(|keys| self.is_recent(keys.since_ms, now_ms) && keys.overlaps(&query.prefix)).collect())
     }
 
+    /// The change that begins a gap in this replica's notes.
+    pub(super) fn begin_purge_gap(&self) -> Mutation {
+        Mutation::Put(KeySpace::Records, local::purge_gap(self.group()), record::encode(&u64::MAX))
+    }
+
+    /// The latest gap in this replica's notes. The index has no clock, so the first call after a gap dates its end.
+    pub fn purge_gap(&self, now_ms: u64) -> Result<Option<PurgeGap>, IndexError> {
+        let row = local::purge_gap(self.group());
+        let Some(value) = self.0.engine.get(KeySpace::Records, &row)? else { return Ok(None) };
+        let stored_ms: u64 = record::decode(&value).map_err(|_| IndexError::Corrupt { table: 0 })?;
+
+        let until_ms = stored_ms.min(now_ms);
+        if until_ms != stored_ms {
+            let dated = Mutation::Put(KeySpace::Records, row, record::encode(&until_ms));
+            self.0.engine.write(vec![dated], Durability::Buffered)?;
+        }
+        Ok(Some(PurgeGap { until_ms, is_recent: self.is_in_window(until_ms, now_ms) }))
+    }
+
     /// The changes of the shard's rows. `rows` are those before the purge.
     pub(super) fn note_purge(&self, rows: GroupRows<'_>, purge: Purge) -> Result<Vec<Mutation>, IndexError> {
         let Purge { now_ms, mut objects } = purge;
@@ -87,9 +108,6 @@ impl Index {
             let name = key.as_str().as_bytes();
             let expired = !self.is_in_window(since_ms, now_ms);
             let covered = rows.get(&key::object(bucket, name))?.is_some();
-            if expired && covered {
-                continue;
-            }
             let newest = rows.under(&key::deleted_of(bucket, name)).next().transpose()?;
             if newest.is_some_and(|(suffix, _)| suffix[..] == key::deleted(bucket, name, seq)[..]) {
                 let keys =

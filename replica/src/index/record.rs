@@ -21,9 +21,11 @@ use bytes::Bytes;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::deleted::DeletionCause;
 use holdfast_wire::heartbeat::Layout;
+use holdfast_wire::history::{CHANGE_BYTES, HistoryUsage};
 use holdfast_wire::id::{BucketId, ClusterId, Epoch, GroupId, NodeId, ObjectKey, RequestId, Seq, VersionId};
 use holdfast_wire::object::{Checksum, Detail, Object, Summary};
 use holdfast_wire::placement::{self, HashRange, ShardMap};
+use holdfast_wire::recovery::ObjectAccess;
 use holdfast_wire::split::Split;
 use holdfast_wire::trailing::OmittedField;
 use holdfast_wire::usage::QuotaShare;
@@ -226,13 +228,23 @@ pub struct DeletionRecord {
     pub in_history: bool,
 }
 
-/// A change of a key's current object.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A change of a key's current object, or of that object's ACL or tags.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyChange {
     /// The previous object, if there was one.
     pub before: Option<Seq>,
     /// The time of the key's previous change, in Unix milliseconds; 0 if the history has none.
     pub since_ms: u64,
+    /// The previous ACL and tags. Every change since format 6 has this field, and no earlier one.
+    pub access: OmittedField<ObjectAccess>,
+}
+
+impl KeyChange {
+    /// What the change adds to a history. Its key is stored twice, because of the [`LastChange`].
+    pub fn usage(&self, key: &ObjectKey) -> HistoryUsage {
+        let size = |access| CHANGE_BYTES + (2 * key.as_str().len() + encode(access).len()) as u64;
+        HistoryUsage { objects: 0, bytes: self.access.0.as_ref().map_or(0, size), changes: 1 }
+    }
 }
 
 /// The newest change of a key.

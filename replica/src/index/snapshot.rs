@@ -186,6 +186,7 @@ impl Installer {
         let value = self.applied.take().ok_or(IndexError::BrokenSnapshot)?;
         let applied_key = key::table(Table::Applied);
         self.batch.push(Mutation::Put(KeySpace::Records, self.whole(&applied_key), value));
+        self.batch.push(self.index.begin_purge_gap());
         let inner = &self.index.0;
         inner.engine.write(std::mem::take(&mut self.batch), Durability::Buffered)?;
         let mut state = IndexState::load(&*inner.engine, inner.group, self.generation)?;

@@ -12,7 +12,7 @@ use super::IndexError;
 use super::apply::history_usage;
 use super::feed::{Amount, ReaderId};
 use super::key::{self, Table};
-use super::record::{self, UploadPosition};
+use super::record::{self, KeyChange, UploadPosition};
 use super::rows::{GroupRows, read};
 
 /// A bucket's stored changes, or the parked changes of one of its readers.
@@ -65,8 +65,12 @@ impl Tally {
             }
             Some(Table::History) => {
                 let row = key::history::read(suffix).ok_or(IndexError::Corrupt { table: Table::History as u8 })?;
-                let usage = HistoryUsage { changes: row.retained.is_none().into(), ..HistoryUsage::default() };
-                Self { history: Some((bucket()?, usage)), ..Self::default() }
+                if row.retained.is_some() {
+                    return Ok(Self { history: Some((bucket()?, HistoryUsage::default())), ..Self::default() });
+                }
+                let held = read::<KeyChange>(suffix, record::decode(value))?.usage(&row.key);
+                let usage = (held.bytes > 0).then_some((bucket()?, Usage { bytes: held.bytes, ..Usage::default() }));
+                Self { usage, history: Some((bucket()?, held)), ..Self::default() }
             }
             Some(table @ (Table::Changes | Table::Parked)) => {
                 let reader = key::feed::read_reader(suffix).filter(|_| table == Table::Parked);

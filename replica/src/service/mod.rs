@@ -5,6 +5,7 @@ mod backup;
 mod census;
 mod feed;
 mod format;
+mod history;
 mod join;
 mod object_body;
 mod peer;

@@ -39,6 +39,7 @@ use crate::custody::intact::{self, CHECK_FILES};
 use crate::custody::leases::LEASE;
 use crate::custody::missing;
 use crate::custody::pending::spot_check;
+use crate::custody::probe::{self, PROBE};
 use crate::custody::report::{self, REPORT};
 use crate::custody::share::{self, HOLDS_SHARE};
 use crate::custody::survey::{self, EXAMINE};
@@ -198,6 +199,9 @@ pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> 
         INTACT_FORM_PATH => {
             async move { Ok((encode(&fetch::intact_form(&handler.custody, decode(&head)?).await?), Body::empty())) }
                 .boxed()
+        }
+        PROBE => {
+            async move { Ok((encode(&probe::respond(&handler.custody, decode(&head)?).await?), Body::empty())) }.boxed()
         }
         EXAMINE => {
             async move { Ok((encode(&survey::examine(&handler.custody, decode(&head)?).await?), Body::empty())) }

@@ -10,7 +10,6 @@ use holdfast_wire::bucket_query::PAGE_BUCKETS;
 use holdfast_wire::due::DuePage;
 use holdfast_wire::encryption;
 use holdfast_wire::error::CallError;
-use holdfast_wire::history::HistoryQuery;
 use holdfast_wire::id::{BucketId, GroupId, Seq};
 use holdfast_wire::migration::{KeySelection, MigrationStage, ShardBucketState};
 use holdfast_wire::placement::HashRange;
@@ -25,8 +24,7 @@ use tokio::task::yield_now;
 use tokio::time::Instant;
 
 use super::object_body::{Assembly, ObjectBody};
-use super::{Handler, census};
-use crate::file::blocking;
+use super::{Handler, census, history};
 use crate::group::RaftGroup;
 use crate::index::CensusScan;
 
@@ -214,10 +212,8 @@ async fn answer(handler: &Handler, group: &Arc<RaftGroup>, read: Read, asked: Op
             done(Response::Deleted(Box::new(page)))
         }
         Read::History(query) => {
-            let answer = || reader.query_history(&query);
-            // A plan makes thousands of index calls, which would compete with those of the previous page's write.
-            let response = if matches!(query, HistoryQuery::Plan(_)) { blocking(answer) } else { answer() };
-            done(Response::History(Box::new(response.map_err(CallError::unavailable)?)))
+            let reader = reader.clone();
+            done(Response::History(Box::new(Box::pin(history::answer(handler, group, reader, query)).await?)))
         }
         Read::Seals { bucket, after } => {
             done(Response::Seals(reader.seals(bucket, &after).map_err(CallError::unavailable)?))

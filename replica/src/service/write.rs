@@ -56,7 +56,7 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
         // The reserve for blobs stops their entries only if they are on the log's disk.
         Some(NewBody::Blob { .. }) if handler.custody.blobs.separate_dir().is_some() => Some(0),
         // A rewind copies the inline bodies that it restores.
-        None if matches!(&write, Write::Rewind(rewind) if rewind.steps.iter().any(|step| step.target.is_some())) => {
+        None if matches!(&write, Write::Rewind(rewind) | Write::RestrictedRewind(rewind, _) if rewind.steps.iter().any(|step| step.target.is_some())) => {
             Some(PAGE_INLINE_BYTES)
         }
         _ => None,
@@ -72,6 +72,15 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
     let bounded = bucket.configuration.quota.is_some() && SiteRole::of(&bucket) != Some(SiteRole::Standby);
     let mut full = false;
     if bounded {
+        // The retry of a write that was applied must get its outcome.
+        if group.index().exceeds_row_limit(&bucket, &write).map_err(CallError::unavailable)?
+            && matches!(repeat::recognize(&group, id)?, Attempt::New(_))
+        {
+            return Ok(Response::Written {
+                outcome: WriteOutcome::Refused(Refusal::QuotaExceeded),
+                ack: AckMode::Majority,
+            });
+        }
         let need = quota::need(&group, &write).map_err(CallError::unavailable)?;
         if !quota::has_room(&group, bucket.id, need).map_err(CallError::unavailable)? {
             // Propose it regardless: it may be a retry of a request that succeeded, or need less than the estimate.

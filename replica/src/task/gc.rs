@@ -210,6 +210,7 @@ impl GarbageCollector {
             || group.leads()
                 && (index.reader().forget_batch(before(self.settings.undelete), 1)?.is_some()
                     || !index.due_histories(at_ms).is_empty()
+                    || !index.unrecorded_setbacks(at_ms)?.is_empty()
                     || index.reader().is_collectable(at_ms.saturating_sub(TRASH_MS))?))
     }
 
@@ -225,6 +226,9 @@ impl GarbageCollector {
             && let Err(error) = self.trim_histories(group).await
         {
             tracing::debug!(group = %group.id(), error, "failed to trim the history of a bucket; will retry");
+            activity.failed_in(group.id(), error);
+        }
+        if let Err(error) = group.index().purge_gap(self.custody.member.now_ms()) {
             activity.failed_in(group.id(), error);
         }
         let purged = group.index().take_purge_count();
@@ -266,8 +270,10 @@ impl GarbageCollector {
     async fn trim_histories(&self, group: &RaftGroup) -> Result<(), String> {
         let now_ms = self.custody.member.now_ms();
         let until = Instant::now() + PURGE_TIME_BUDGET;
+        let mut setbacks = group.index().unrecorded_setbacks(now_ms).map_err(|error| error.to_string())?;
         loop {
-            let due = group.index().due_histories(now_ms);
+            let mut due = group.index().due_histories(now_ms);
+            due.append(&mut setbacks);
             if due.is_empty() {
                 return Ok(());
             }

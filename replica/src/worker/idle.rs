@@ -12,9 +12,11 @@ const HORIZON_MS: u64 = 5 * 60 * 1000;
 pub struct IdleGroups(BTreeMap<GroupId, (u64, u64)>);
 
 impl IdleGroups {
-    /// Whether the group has applied nothing since a scan that found nothing due until after `now_ms`.
+    /// Whether the group has applied nothing since a scan that found nothing due until after `now_ms`. A clock that is
+    /// set back before that scan ends this too.
     pub fn contains(&self, group: GroupId, applied: u64, now_ms: u64) -> bool {
-        self.0.get(&group).is_some_and(|(scanned, until_ms)| *scanned == applied && now_ms < *until_ms)
+        let covers = |until_ms: u64| (until_ms.saturating_sub(HORIZON_MS)..until_ms).contains(&now_ms);
+        self.0.get(&group).is_some_and(|(scanned, until_ms)| *scanned == applied && covers(*until_ms))
     }
 
     /// Records a scan. `applied` must have been read before it. `nothing_due_by` is only called for a group that has
@@ -42,6 +44,7 @@ mod tests {
             true
         });
         assert!(idle.contains(group, 5, horizon_ms - 1));
+        assert!(!idle.contains(group, 5, 999), "the clock was set back");
         assert!(!idle.contains(group, 5, horizon_ms) && !idle.contains(group, 6, 1000));
     }
 }

@@ -4,6 +4,7 @@ use holdfast_wire::history::{ActivityQuery, HistoryQuery, HistoryResponse, SLOTS
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use super::times::BucketTimes;
 use super::{HistoryError, ask_every_shard, require_window, totals};
 use crate::admin::{Admin, AdminError, InvalidInput};
 use crate::cluster::OperationError;
@@ -39,13 +40,13 @@ pub struct ActivitySlot {
 }
 
 pub async fn activity(admin: &Admin, name: &str, request: ActivityRequest) -> Result<ActivityView, AdminError> {
-    let now_ms = admin.seams.clock.unix_millis();
+    let bucket = admin.bucket(name).await?;
+    let now_ms = BucketTimes::read(admin, &bucket).await?.now_ms;
     let parse = |text: Option<String>| text.map(|text| timestamp::parse_past(&text, now_ms)).transpose();
     let from_ms = parse(request.from).map_err(AdminError::invalid)?;
     let to_ms = parse(request.to).map_err(AdminError::invalid)?;
     let most_slots = request.slots.map_or(Ok(SLOTS_DEFAULT), parse_slots)?;
 
-    let bucket = admin.bucket(name).await?;
     let window = require_window(&bucket)?;
     let from_ms = match from_ms {
         Some(from_ms) => from_ms,

@@ -8,7 +8,7 @@ use http::Method;
 use serde_json::Value;
 
 use super::HistorySpec;
-use super::rewind::{RewindAction, RewindCounts, RewindReport, RewindRequest, RewoundKey};
+use super::rewind::{RestrictedKey, RewindAction, RewindCounts, RewindReport, RewindRequest, RewoundKey};
 use crate::admin::client::ClientError;
 use crate::command::api::{ApiArgs, ApiConnection, encode};
 use crate::command::pages::PagePrinter;
@@ -79,7 +79,7 @@ pub struct RewindCommand {
     api: ApiArgs,
 }
 
-/// The server resolves an age, because its clock is the cluster's.
+/// The server resolves an age by the cluster's time.
 fn checked_time(text: &str) -> Result<String, InvalidPastTime> {
     timestamp::parse_past(text, 0).map(|_| text.to_owned())
 }
@@ -116,6 +116,9 @@ impl RewindRun {
             counts.add(page.counts);
             sort_keys(&mut page.keys);
             printer.print(&page.keys)?;
+            for RestrictedKey { key, change } in &page.restricted {
+                Stderr.line(format!("warning: so that access does not widen, {key} comes back {change}"));
+            }
             self.request.cursor = page.next;
             if self.request.cursor.is_none() {
                 break None;
@@ -152,7 +155,8 @@ impl RewindRun {
     fn conclude(&self, counts: RewindCounts) -> CommandResult {
         let to = &self.request.to;
         if self.apply {
-            Stderr.line(format!("Rewound to {to}: {}.", summary(counts)));
+            let done = if counts.failed == 0 { "Rewound" } else { "Partly rewound" };
+            Stderr.line(format!("{done} to {to}: {}.", summary(counts)));
         } else {
             Stderr.line(format!("Nothing was changed. A rewind to {to} would leave {}.", summary(counts)));
             Stderr.line(format!("To apply it: {}", self.command_line(to, true)));

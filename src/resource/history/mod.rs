@@ -1,14 +1,20 @@
 //! The history of a bucket: its window, its size, its activity, and rewinding to a time in it.
 
+mod access;
 mod activity;
+pub mod check;
 pub mod command;
 mod cursor;
+mod review;
 pub mod rewind;
 pub mod routes;
+mod tag_use;
+pub mod times;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use holdfast_cluster::router::RouteError;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::bucket_query::NAMES_MAX;
 use holdfast_wire::configuration::BucketChange;
@@ -17,6 +23,8 @@ use holdfast_wire::history::{
     DAYS_MAX, HistoryChange, HistoryQuery, HistoryResponse, HistoryState, HistoryUsage, HistoryWindow,
 };
 use holdfast_wire::id::BucketId;
+use holdfast_wire::placement::HashRange;
+use holdfast_wire::recovery::ClockSetback;
 use holdfast_wire::request::{NotRead, Read, Response};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -43,6 +51,13 @@ pub enum HistoryError {
     TooOld { to: String, earliest: String },
     #[error("{0} is in the future")]
     Future(String),
+    #[error("the nodes do not agree on the time: see `holdfast cluster status`")]
+    TimeInDoubt,
+    #[error(
+        "the claim of bucket {0} was deleted, so whatever is restored would be deleted again: first set the \
+         `reclaimPolicy` of its ObjectBucket to `Retain`"
+    )]
+    Reclaimed(String),
 }
 
 /// The window of a history.
@@ -59,7 +74,7 @@ pub struct HistoryView {
     pub days: Option<u32>,
     /// The earliest time to which the bucket can be rewound, in RFC 3339.
     pub earliest: Option<String>,
-    /// The size of the removed objects that it holds. It is part of the bucket's usage.
+    /// The size of the removed objects and the changes that it holds. It is part of the bucket's usage.
     pub bytes: Option<u64>,
     /// The number of those objects.
     pub objects: Option<u64>,
@@ -74,7 +89,9 @@ pub struct HistoryView {
 pub struct HistoryTotals {
     pub usage: HistoryUsage,
     /// The earliest time to which every shard can rewind.
-    horizon_ms: u64,
+    pub horizon_ms: u64,
+    /// A salvage has lost a shard's changes up to this time at most.
+    lost_until_ms: Option<u64>,
     /// No change is newer than this.
     latest_ms: u64,
     /// The number of shards that record changes.
@@ -86,7 +103,22 @@ impl HistoryTotals {
         self.usage = self.usage.plus(shard.usage);
         self.horizon_ms = self.horizon_ms.max(shard.horizon_ms);
         self.latest_ms = self.latest_ms.max(shard.latest_ms);
+        if shard.replaces_lost_shard() {
+            self.lost_until_ms = self.lost_until_ms.max(Some(shard.oldest_ms.unwrap_or(u64::MAX)));
+        }
         self.recording += usize::from(shard.keep_ms.is_some());
+    }
+
+    /// The reason why the history may lack changes that were made after `to_ms`, if there is one.
+    pub fn gap_at(&self, to_ms: u64, setbacks: &[ClockSetback]) -> Option<String> {
+        if self.lost_until_ms > Some(to_ms) {
+            return Some(
+                "a salvage has replaced a lost shard, whose keys can be neither restored nor named".to_owned(),
+            );
+        }
+        let doubts = setbacks.iter().filter(|setback| setback.may_predate(to_ms));
+        let back_to = timestamp::format_exact(doubts.map(|setback| setback.back_to_ms).min()?);
+        Some(format!("the clock was set back to {back_to}, so a rewind to a later time may miss changes"))
     }
 
     /// The start of the window. The horizon may be older, but only until the next erasure.
@@ -120,6 +152,7 @@ pub async fn change(admin: &Admin, name: &str, change: HistoryChange) -> Result<
 pub async fn view(admin: &Admin, bucket: &Bucket) -> Result<HistoryView, AdminError> {
     let Some(window) = HistoryWindow::of(bucket) else { return Ok(HistoryView::default()) };
     let totals = totals(admin, bucket).await?;
+    let now_ms = times::BucketTimes::read(admin, bucket).await?.now_ms;
 
     let has_quota = bucket.configuration.quota.is_some_and(|quota| quota.bytes.is_some());
     let warning = format!(
@@ -129,7 +162,7 @@ pub async fn view(admin: &Admin, bucket: &Bucket) -> Result<HistoryView, AdminEr
     );
     Ok(HistoryView {
         days: Some(window.days),
-        earliest: Some(timestamp::format_exact(totals.earliest_ms(window, admin.seams.clock.unix_millis()))),
+        earliest: Some(timestamp::format_exact(totals.earliest_ms(window, now_ms))),
         bytes: Some(totals.usage.bytes),
         objects: Some(totals.usage.objects),
         changes: Some(totals.usage.changes),
@@ -183,6 +216,19 @@ async fn ask_every_shard(admin: &Admin, query: HistoryQuery) -> Result<Vec<Histo
         _ => Err(AdminError::from(OperationError::UnexpectedResponse)),
     });
     unwrapped.collect()
+}
+
+/// Like [`Router::query_history`](holdfast_cluster::router::Router::query_history).
+pub async fn ask_shard(
+    admin: &Admin,
+    bucket: &Bucket,
+    point: u64,
+    query: HistoryQuery,
+) -> Result<Option<(HistoryResponse, HashRange)>, AdminError> {
+    admin.cluster.router().query_history(point, query).await.map_err(|error| match error {
+        RouteError::NoSuchBucket => AdminError::NoSuchBucket(bucket.name.to_string()),
+        error => OperationError::Unanswered(error.to_string()).into(),
+    })
 }
 
 /// Adds the histories of `buckets` to the status. If there is none, it sends no request.

@@ -4,17 +4,21 @@
 use std::time::Duration;
 
 use futures::future::join;
-use holdfast_cluster::router::RouteError;
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::history::{HistoryResponse, PlannedStep, Rewind, RewindPlan, RewindQuery};
+use holdfast_wire::history::{
+    HistoryQuery, HistoryResponse, LEAD_MAX_MS, PlannedStep, Rewind, RewindPlan, RewindQuery,
+};
 use holdfast_wire::placement::HashRange;
 use holdfast_wire::request::{Refusal, Write, WriteOutcome};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
+use super::check::RestoreCheck;
 use super::cursor::RewindCursor;
-use super::{HistoryError, require_window, totals};
+use super::review::{NOT_KEPT, PlanReview, ReviewedStep};
+use super::times::BucketTimes;
+use super::{HistoryError, ask_shard, require_window, totals};
 use crate::admin::{Admin, AdminError, InvalidInput};
 use crate::cluster::OperationError;
 use crate::text::timestamp;
@@ -56,8 +60,12 @@ pub struct RewindReport {
     pub undo_to: String,
     #[serde(flatten)]
     pub counts: RewindCounts,
-    /// Every key of a preview, and otherwise only the failed ones.
+    /// Every key of a preview, and otherwise only the failed ones. If keys may be missing that cannot be named, the last
+    /// page has a failed entry whose key is the prefix followed by `*`.
     pub keys: Vec<RewoundKey>,
+    /// The keys whose objects come back with less access than their records give.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub restricted: Vec<RestrictedKey>,
     /// An estimate from 0 to 1.
     pub progress: f64,
     /// The cursor of the next page; null at the end.
@@ -87,6 +95,13 @@ pub struct RewoundKey {
     pub error: Option<String>,
 }
 
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RestrictedKey {
+    pub key: String,
+    /// The grants and tags that differ.
+    pub change: String,
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum RewindAction {
@@ -105,22 +120,26 @@ impl RewindCounts {
 }
 
 impl RewindReport {
-    fn add(&mut self, PlannedStep { step, size, .. }: PlannedStep, refusal: Option<Refusal>, mode: RewindMode) {
+    fn add(&mut self, ReviewedStep { planned, verdict }: ReviewedStep, mode: RewindMode) {
+        let PlannedStep { step, size, .. } = planned;
         let action = match (step.current, step.target) {
             (_, None) => RewindAction::Delete,
             (None, Some(_)) => RewindAction::Restore,
             (Some(_), Some(_)) => RewindAction::Replace,
         };
         let count = match action {
-            _ if refusal.is_some() => &mut self.counts.failed,
+            _ if verdict.is_err() => &mut self.counts.failed,
             RewindAction::Restore => &mut self.counts.restored,
             RewindAction::Replace => &mut self.counts.replaced,
             RewindAction::Delete => &mut self.counts.deleted,
         };
         *count += 1;
 
-        if refusal.is_some() || mode == RewindMode::Preview {
-            self.keys.push(RewoundKey { key: step.key.into(), action, bytes: size, error: refusal.map(explain) });
+        if let Ok(Some(restriction)) = &verdict {
+            self.restricted.push(RestrictedKey { key: step.key.to_string(), change: restriction.description.clone() });
+        }
+        if verdict.is_err() || mode == RewindMode::Preview {
+            self.keys.push(RewoundKey { key: step.key.into(), action, bytes: size, error: verdict.err() });
         }
     }
 }
@@ -128,7 +147,7 @@ impl RewindReport {
 fn explain(refusal: Refusal) -> String {
     match refusal {
         Refusal::SourceChanged => "a client changed the key during the rewind".to_owned(),
-        Refusal::NotKept => "the object has left the history, or was lost in a restore or salvage".to_owned(),
+        Refusal::NotKept => NOT_KEPT.to_owned(),
         refusal => refusal.to_string(),
     }
 }
@@ -140,10 +159,12 @@ pub async fn rewind(
     mode: RewindMode,
 ) -> Result<RewindReport, AdminError> {
     let bucket = admin.bucket(name).await?;
+    let times = BucketTimes::read(admin, &bucket).await?;
     let mut cursor = match &request.cursor {
         Some(text) => resume(&bucket, text)?,
-        None => begin(admin, &bucket, &request.to).await?,
+        None => begin(admin, &bucket, &request.to, &times).await?,
     };
+    let review = PlanReview::new(RestoreCheck::new(admin, &bucket, times.now_ms)?).await?;
     let mut report = RewindReport {
         to: timestamp::format_exact(cursor.to_ms),
         undo_to: timestamp::format_exact(cursor.undo_ms),
@@ -153,7 +174,7 @@ pub async fn rewind(
     let began = Instant::now();
     let mut unapplied = Vec::new();
     while let Some((point, after)) = cursor.position() {
-        if began.elapsed() >= REQUEST_DURATION || report.keys.len() >= LISTED_KEYS {
+        if began.elapsed() >= REQUEST_DURATION || report.keys.len() + report.restricted.len() >= LISTED_KEYS {
             report.next = Some(cursor.encode());
             break;
         }
@@ -164,30 +185,40 @@ pub async fn rewind(
         let (applied, page) = join(applying, read_page(admin, &bucket, point, query)).await;
         applied?;
 
-        let (plan, shard) = page?;
-        if mode == RewindMode::Apply {
-            unapplied = plan.steps;
-        } else {
-            for planned in plan.steps {
-                let refusal = planned.is_lost.then_some(Refusal::NotKept);
-                report.add(planned, refusal, mode);
+        let (mut plan, shard) = page?;
+        cursor.advance(shard, plan.next.take());
+        for reviewed in review.steps(plan).await? {
+            if mode == RewindMode::Apply && reviewed.verdict.is_ok() {
+                unapplied.push(reviewed);
+            } else {
+                report.add(reviewed, mode);
             }
         }
-        cursor.advance(shard, plan.next);
     }
 
     // The cursor is already past this page.
     apply(admin, &bucket, cursor.undo_ms, unapplied, &mut report).await?;
+    if report.next.is_none()
+        && let Some(gap) = totals(admin, &bucket).await?.gap_at(cursor.to_ms, &times.setbacks)
+    {
+        let key = format!("{}*", request.prefix);
+        report.keys.push(RewoundKey { key, action: RewindAction::Restore, bytes: 0, error: Some(gap) });
+        report.counts.failed += 1;
+    }
     report.progress = cursor.progress();
     Ok(report)
 }
 
 /// Checks that every shard can rewind to the time, so that a rewind which cannot finish changes nothing.
-async fn begin(admin: &Admin, bucket: &Bucket, to: &str) -> Result<RewindCursor, AdminError> {
-    let now_ms = admin.seams.clock.unix_millis();
+async fn begin(admin: &Admin, bucket: &Bucket, to: &str, times: &BucketTimes) -> Result<RewindCursor, AdminError> {
+    let now_ms = if timestamp::parse_duration(to).is_some() { times.certain_ms()? } else { times.now_ms };
     let to_ms = timestamp::parse_past(to, now_ms).map_err(AdminError::invalid)?;
     let totals = totals(admin, bucket).await?;
-    let undo_ms = totals.latest_ms.max(totals.horizon_ms);
+
+    // The newest change may be dated in the future, or at a time to which no rewind is complete.
+    let newest_ms = totals.latest_ms.max(totals.horizon_ms);
+    let is_usable = newest_ms <= now_ms + LEAD_MAX_MS && totals.gap_at(newest_ms, &times.setbacks).is_none();
+    let undo_ms = if is_usable { newest_ms } else { now_ms };
 
     // The clock of a shard's leader may be ahead of this one.
     if to_ms > now_ms.max(undo_ms) {
@@ -218,13 +249,11 @@ async fn read_page(
     query: RewindQuery,
 ) -> Result<(RewindPlan, HashRange), AdminError> {
     let to_ms = query.to_ms;
-    match admin.cluster.router().plan_rewind(point, query).await {
-        Ok((HistoryResponse::Plan(plan), shard)) => Ok((plan, shard)),
-        Ok((HistoryResponse::TooOld { horizon_ms }, _)) => Err(too_old(to_ms, horizon_ms)),
-        Ok((HistoryResponse::Off, _)) => Err(AdminError::conflict(HistoryError::Off(bucket.name.to_string()))),
-        Ok(_) => Err(OperationError::UnexpectedResponse.into()),
-        Err(RouteError::NoSuchBucket) => Err(AdminError::NoSuchBucket(bucket.name.to_string())),
-        Err(error) => Err(OperationError::Unanswered(error.to_string()).into()),
+    match ask_shard(admin, bucket, point, HistoryQuery::Plan(query)).await? {
+        Some((HistoryResponse::Plan(plan), shard)) => Ok((plan, shard)),
+        Some((HistoryResponse::TooOld { horizon_ms }, _)) => Err(too_old(to_ms, horizon_ms)),
+        Some((HistoryResponse::Off, _)) => Err(AdminError::conflict(HistoryError::Off(bucket.name.to_string()))),
+        _ => Err(OperationError::UnexpectedResponse.into()),
     }
 }
 
@@ -233,22 +262,32 @@ async fn apply(
     admin: &Admin,
     bucket: &Bucket,
     undo_ms: u64,
-    mut open: Vec<PlannedStep>,
+    mut open: Vec<ReviewedStep>,
     report: &mut RewindReport,
 ) -> Result<(), AdminError> {
     for attempt in 1..=SEND_ATTEMPTS {
         let Some(first) = open.first() else { break };
-        let steps = open.iter().map(|planned| planned.step.clone()).collect();
-        let write = Write::Rewind(Rewind { bucket: bucket.id, undo_ms, steps });
-        let results = match admin.cluster.write(bucket, &first.step.key, &write).await? {
+        let steps = open.iter().map(|reviewed| reviewed.planned.step.clone()).collect();
+        let rewind = Rewind { bucket: bucket.id, undo_ms, steps };
+        let restrictions: Vec<_> = open.iter().map(ReviewedStep::restricted_access).collect();
+        let write = if restrictions.iter().any(Option::is_some) {
+            Write::RestrictedRewind(rewind, restrictions)
+        } else {
+            Write::Rewind(rewind)
+        };
+
+        let results = match admin.cluster.write(bucket, &first.planned.step.key, &write).await? {
             WriteOutcome::Deleted { keys, .. } if keys.len() == open.len() => keys,
             _ => return Err(OperationError::UnexpectedResponse.into()),
         };
 
-        for (planned, result) in std::mem::take(&mut open).into_iter().zip(results) {
+        for (reviewed, result) in std::mem::take(&mut open).into_iter().zip(results) {
             match result {
-                Err(Refusal::WrongShard) if attempt < SEND_ATTEMPTS => open.push(planned),
-                result => report.add(planned, result.err(), RewindMode::Apply),
+                Err(Refusal::WrongShard) if attempt < SEND_ATTEMPTS => open.push(reviewed),
+                Err(refusal) => {
+                    report.add(ReviewedStep { verdict: Err(explain(refusal)), ..reviewed }, RewindMode::Apply)
+                }
+                Ok(_) => report.add(reviewed, RewindMode::Apply),
             }
         }
     }

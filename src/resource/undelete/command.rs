@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use clap::Args;
 
 use super::purged::PurgedView;
-use super::{DeletedView, LIST_MAX, UndeleteRequest, Undeleted};
+use super::{DeletedView, LIST_MAX, RestoreStart, UndeleteRequest, Undeleted};
 use crate::admin::client::ClientError;
 use crate::command::api::{ApiArgs, ApiConnection, encode};
 use crate::command::pages::PagePrinter;
@@ -31,6 +31,9 @@ pub struct UndeleteCommand {
     /// Continue an interrupted restore of a prefix after this key
     #[arg(long, value_name = "KEY", requires = "prefix", conflicts_with_all = ["keys", "list", "version"])]
     after: Option<String>,
+    /// Continue an interrupted --replace that began at this time, without replacing a key twice
+    #[arg(long, value_name = "TIME", requires = "replace")]
+    started: Option<String>,
     /// Restore this version, as shown by --list, instead of the newest
     #[arg(long, value_name = "SEQ", conflicts_with = "prefix")]
     version: Option<String>,
@@ -46,13 +49,13 @@ pub struct UndeleteCommand {
 
 impl Run for UndeleteCommand {
     fn run(self, _: &Program) -> CommandResult {
-        let Self { name, keys, prefix, after, version, replace, list, api } = self;
+        let Self { name, keys, prefix, after, started, version, replace, list, api } = self;
         let bucket = format!("/v1/buckets/{}", encode(&name));
         api.run(async |api| {
             if list || keys.is_empty() && prefix.is_none() {
                 return list_all(api, &bucket, &prefix.unwrap_or_default()).await;
             }
-            restore_all(api, &bucket, &UndeleteRequest { keys, prefix, version, replace }, after).await
+            restore_all(api, &bucket, &UndeleteRequest { keys, prefix, version, replace }, after, started).await
         })
     }
 }
@@ -82,21 +85,39 @@ async fn restore_all(
     bucket: &str,
     request: &UndeleteRequest,
     mut after: Option<String>,
+    mut started: Option<String>,
 ) -> CommandResult {
+    let repetition = started.as_ref().map(|time| format!("&started={}", encode(time))).unwrap_or_default();
+    if request.replace && started.is_none() {
+        if after.is_some() {
+            Stderr.line("warning: without --started, keys that the interrupted step has restored are replaced again");
+        }
+        started = start_time(api, bucket).await?;
+        if let Some(time) = &started
+            && request.prefix.is_some()
+            && !api.output.is_json()
+        {
+            Stderr.line(format!("To continue after an interruption, repeat this command with --started={time}"));
+        }
+    }
+
     let mut printer = PagePrinter::new(api.output);
     let mut tally = RestoreTally::default();
     let failure = loop {
         let position = after.as_ref().map(|key| format!("&after={}", encode(key))).unwrap_or_default();
-        let path = format!("{bucket}/undelete?step=true{position}");
+        let path = format!("{bucket}/undelete?step=true{position}{repetition}");
         let mut results: Vec<Undeleted> = match api.client.request(&path, request).await {
             Ok(results) => results,
             // The first step may have restored some keys before its response was lost.
-            Err(error @ ClientError::Unreachable { .. }) if request.replace && !printer.has_rows() => {
-                return Err(failed(format!("{error}. {}", how_to_continue(&after.unwrap_or_default(), true))));
+            Err(error @ (ClientError::Unreachable { .. } | ClientError::Refused(_)))
+                if request.replace && !printer.has_rows() =>
+            {
+                let advice = how_to_continue(after.as_deref(), started.as_deref(), true);
+                return Err(failed(format!("{error}. {advice}")));
             }
             Err(error) if !printer.has_rows() => return Err(error.into()),
             Err(error) => {
-                let advice = how_to_continue(&after.unwrap_or_default(), request.replace);
+                let advice = how_to_continue(after.as_deref(), started.as_deref(), request.replace);
                 break Some(format!(
                     "the restore stopped after at least {} objects: {error}. {advice}",
                     tally.restored
@@ -116,9 +137,24 @@ async fn restore_all(
     failure.map_or(Ok(ExitCode::SUCCESS), |reason| Err(failed(reason)))
 }
 
-fn how_to_continue(after: &str, replace: bool) -> String {
-    let mut advice = format!("Continue with --after='{}'", after.replace('\'', r"'\''"));
-    if replace {
+/// `None` if the server refuses, as release 0.3.0 does.
+async fn start_time(api: &ApiConnection, bucket: &str) -> Result<Option<String>, ClientError> {
+    match api.client.get::<RestoreStart>(&format!("{bucket}/undelete")).await {
+        Ok(start) => Ok(Some(start.started)),
+        Err(error @ ClientError::Unreachable { .. }) => Err(error),
+        Err(_) => Ok(None),
+    }
+}
+
+fn how_to_continue(after: Option<&str>, started: Option<&str>, replace: bool) -> String {
+    let after = after.map(|key| format!("--after='{}'", key.replace('\'', r"'\''")));
+    let options = Vec::from_iter(after.into_iter().chain(started.map(|time| format!("--started={time}"))));
+    let mut advice = if options.is_empty() {
+        "Repeat the command".to_owned()
+    } else {
+        format!("Continue with {}", options.join(" "))
+    };
+    if replace && started.is_none() {
         advice += ". Check --list first: later keys that were overwritten just now are already restored, and \
                    --replace would undo that";
     }
@@ -171,6 +207,7 @@ mod tests {
 
     #[test]
     fn the_key_to_continue_after_is_quoted_for_a_shell() {
-        assert_eq!(how_to_continue("it's $x", false), r"Continue with --after='it'\''s $x'");
+        assert_eq!(how_to_continue(Some("it's $x"), None, false), r"Continue with --after='it'\''s $x'");
+        assert_eq!(how_to_continue(Some("k"), Some("T"), true), "Continue with --after='k' --started=T");
     }
 }

@@ -1,22 +1,29 @@
-//! Restores objects of unversioned buckets that were recently deleted or overwritten.
+//! Restores objects that were recently deleted or overwritten.
 
 pub mod command;
+mod prefix;
 mod purged;
+mod restore;
 pub mod routes;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use futures::{StreamExt, stream};
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::deleted::{DeletedObject, DeletedPage, ListDeleted, PurgedKeys, Undelete};
-use holdfast_wire::id::{ObjectKey, Seq};
-use holdfast_wire::request::{Read, Refusal, Response, Write, WriteOutcome};
+use holdfast_wire::deleted::{DeletedObject, DeletedPage, ListDeleted, PurgedKeys};
+use holdfast_wire::history::HistoryWindow;
+use holdfast_wire::id::Seq;
+use holdfast_wire::request::{Read, Refusal, Response};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
+use self::prefix::PrefixScan;
 use self::purged::PurgedView;
+use self::restore::{Choice, Restorer};
+use super::history;
+use super::history::check::RestoreCheck;
+use super::history::times::BucketTimes;
 use crate::admin::{Admin, AdminError, InvalidInput};
 use crate::cluster::OperationError;
 use crate::text::timestamp;
@@ -33,6 +40,8 @@ const SHARD_PAGE_MAX: u32 = 1000;
 const SAME_DELETION_MS: u64 = 60_000;
 /// How long a step restores objects. It is well below the timeout of a client.
 const STEP_DURATION: Duration = Duration::from_secs(2);
+/// Separates the start of a restore from the writes before and after it, whose leaders' clocks differ a little.
+const START_MARGIN: Duration = Duration::from_millis(500);
 const CONTINUE: &str = "the keys after this one were not attempted: repeat the request with this key as `after`";
 
 /// The objects to restore: individual keys, or all deleted keys with a prefix.
@@ -89,6 +98,15 @@ pub struct RestoreSpan {
     pub after: Option<String>,
     /// Whether to respond after a few seconds.
     pub is_step: bool,
+    /// The [`RestoreStart`] of an interrupted restore.
+    pub started: Option<String>,
+}
+
+/// The time at which a restore begins. With it, a repeated request does not replace a key twice.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RestoreStart {
+    /// In RFC 3339.
+    pub started: String,
 }
 
 /// The part of a prefix that one request has handled.
@@ -142,12 +160,12 @@ fn merged(pages: Vec<DeletedPage>) -> DeletedPage {
 }
 
 /// The newest version of each key. Keys that have a current object are included only with `replace`.
-fn newest(kept: Vec<DeletedObject>, replace: bool) -> Vec<(String, Option<Seq>)> {
-    let mut wanted: Vec<(String, Option<Seq>)> = Vec::new();
+fn newest(kept: Vec<DeletedObject>, replace: bool) -> Vec<(String, Seq)> {
+    let mut wanted: Vec<(String, Seq)> = Vec::new();
     for found in kept {
         let another = wanted.last().is_none_or(|(key, _)| *key != found.key);
         if another && (replace || !found.covered) {
-            wanted.push((found.key, Some(found.seq)));
+            wanted.push((found.key, found.seq));
         }
     }
     wanted
@@ -205,6 +223,13 @@ fn after_all_versions(key: String) -> (String, Seq) {
     (key, Seq::default())
 }
 
+pub async fn start(admin: &Admin, name: &str) -> Result<RestoreStart, AdminError> {
+    let bucket = admin.bucket(name).await?;
+    let now_ms = BucketTimes::read(admin, &bucket).await?.now_ms;
+    sleep(2 * START_MARGIN).await;
+    Ok(RestoreStart { started: timestamp::format_exact(now_ms + START_MARGIN.as_millis() as u64) })
+}
+
 pub async fn undelete(
     admin: &Admin,
     name: &str,
@@ -226,20 +251,42 @@ pub async fn undelete(
         return Err(invalid("after", after, "a key, together with a prefix"));
     }
 
+    // Without rules and a start, the time decides nothing, and named keys do not depend on other shards.
+    let needs_time = bucket.configuration.lifecycle.is_some() || span.started.is_some();
+    let now_ms =
+        if needs_time { BucketTimes::read(admin, &bucket).await?.now_ms } else { admin.seams.clock.unix_millis() };
+    let started_ms = span.started.as_ref().map(|text| timestamp::parse_past(text, now_ms)).transpose();
+    let restorer = Restorer {
+        check: RestoreCheck::new(admin, &bucket, now_ms)?,
+        replace: spec.replace,
+        started_ms: started_ms.map_err(AdminError::invalid)?,
+    };
+
     let mut results = Vec::new();
     if span.after.is_none() {
-        let named = spec.keys.iter().map(|key| (key.clone(), version)).collect();
-        results = restore_all(admin, &bucket, named, spec.replace).await?;
+        let choice = version.map_or(Choice::Newest, Choice::Retained);
+        let named = spec.keys.iter().map(|key| (key.clone(), choice)).collect();
+        results = restorer.restore_all(named).await?;
         explain_missing(admin, &bucket, &mut results).await;
     }
     if let Some(prefix) = &spec.prefix {
-        let done = restore_prefix(admin, &bucket, prefix, spec, &span, &mut results).await?;
+        let history = match HistoryWindow::of(&bucket) {
+            Some(_) => Some(history::totals(admin, &bucket).await?),
+            None => None,
+        };
+        let scan = PrefixScan { restorer: &restorer, prefix, horizon_ms: history.map(|history| history.horizon_ms) };
+        let done = restore_prefix(&scan, spec, &span, &mut results).await?;
+
         // Purges are looked up last, because they go on during the restore.
-        let mut lost = purged::find(admin, &bucket, prefix).await.unwrap_or_else(|error| {
-            let outcome = format!("it is unknown whether objects with this prefix are gone: {error}");
-            results.push(Undeleted { key: prefix.clone(), outcome, ..Default::default() });
-            Vec::new()
-        });
+        let (doubt, mut lost) = match purged::find(admin, &bucket, prefix).await {
+            Ok(purges) => (purges.doubt(&bucket, done.oldest_ms).filter(|_| done.end.is_none()), purges.keys),
+            Err(error) => {
+                (Some(format!("it is unknown whether objects with this prefix are gone: {error}")), Vec::new())
+            }
+        };
+        let gap = history.filter(|_| done.end.is_none()).and_then(|history| history.gap_at(history.horizon_ms, &[]));
+        results.extend(doubt.or(gap).map(|outcome| Undeleted { key: prefix.clone(), outcome, ..Default::default() }));
+
         let handled: BTreeSet<&String> = results.iter().map(|result| &result.key).chain(&spec.keys).collect();
         lost.retain(|keys| {
             done.lacks(keys) && (spec.replace || !keys.covered) && !(keys.is_one_key() && handled.contains(&keys.first))
@@ -265,7 +312,7 @@ async fn explain_missing(admin: &Admin, bucket: &Bucket, results: &mut [Undelete
     if results.iter().all(|result| result.outcome != not_kept) {
         return;
     }
-    let Ok(mut lost) = purged::find(admin, bucket, "").await else { return };
+    let Ok(mut lost) = purged::find(admin, bucket, "").await.map(|purges| purges.keys) else { return };
     lost.retain(|keys| !keys.expired);
 
     let ranges: Vec<_> = lost.iter().filter(|keys| !keys.is_one_key()).collect();
@@ -280,74 +327,32 @@ async fn explain_missing(admin: &Admin, bucket: &Bucket, results: &mut [Undelete
 
 /// Adds to `results`, and returns how far it got.
 async fn restore_prefix(
-    admin: &Admin,
-    bucket: &Bucket,
-    prefix: &str,
+    scan: &PrefixScan<'_>,
     spec: &UndeleteRequest,
     span: &RestoreSpan,
     results: &mut Vec<Undeleted>,
 ) -> Result<HandledSpan, AdminError> {
-    let mut page = retained(admin, bucket, prefix, span.after.clone().map(after_all_versions)).await?;
-    let mut done = HandledSpan { after: span.after.clone(), ..HandledSpan::default() };
-    // The previous step saw more objects, so they may all have expired since.
-    if span.after.is_some() && page.deleted.is_empty() {
-        done.oldest_ms = Some(0);
-    }
-
+    let mut done = HandledSpan { after: span.after.clone(), end: span.after.clone(), oldest_ms: None };
     let began = Instant::now();
     let is_over = |count: usize| count >= LIST_MAX as usize || span.is_step && began.elapsed() >= STEP_DURATION;
     let named: BTreeSet<&String> = spec.keys.iter().collect();
     loop {
-        let after = page.deleted.last().filter(|_| page.more).map(|last| last.key.clone());
-        let latest = page.deleted.chunk_by(|a, b| a.key == b.key).map(|versions| &versions[0]);
-        let times = latest.filter(|found| !found.covered).map(|found| found.since_ms);
-        done.oldest_ms = times.chain(done.oldest_ms).min();
+        let mut page = scan.page(done.end.clone()).await?;
+        done.oldest_ms = page.oldest_ms.into_iter().chain(done.oldest_ms).min();
+        page.wanted.retain(|(key, _)| !named.contains(key));
 
-        let mut wanted = newest(page.deleted, spec.replace);
-        wanted.retain(|(key, _)| !named.contains(key));
-
-        for (number, batch) in wanted.chunks(4 * CONCURRENCY).enumerate() {
+        for (number, batch) in page.wanted.chunks(4 * CONCURRENCY).enumerate() {
             if number > 0 && is_over(results.len()) {
-                return Ok(HandledSpan { end: results.last().map(|last| last.key.clone()), ..done });
+                return Ok(done);
             }
-            results.extend(restore_all(admin, bucket, batch.to_vec(), spec.replace).await?);
+            results.extend(scan.restorer.restore_all(batch.to_vec()).await?);
+            done.end = batch.last().map(|(key, _)| key.clone());
         }
-        if after.is_none() || is_over(results.len()) {
-            return Ok(HandledSpan { end: after, ..done });
+        done.end = page.end;
+        if done.end.is_none() || is_over(results.len()) {
+            return Ok(done);
         }
-        page = retained(admin, bucket, prefix, after.map(after_all_versions)).await?;
     }
-}
-
-async fn restore_all(
-    admin: &Admin,
-    bucket: &Bucket,
-    wanted: Vec<(String, Option<Seq>)>,
-    replace: bool,
-) -> Result<Vec<Undeleted>, AdminError> {
-    let work = wanted.into_iter().map(|(key, seq)| restore(admin, bucket, key, seq, replace));
-    stream::iter(work).buffered(CONCURRENCY).collect::<Vec<_>>().await.into_iter().collect()
-}
-
-async fn restore(
-    admin: &Admin,
-    bucket: &Bucket,
-    name: String,
-    seq: Option<Seq>,
-    replace: bool,
-) -> Result<Undeleted, AdminError> {
-    let key: ObjectKey = name.clone().try_into().map_err(|_| invalid("key", &name, "1 to 1024 bytes"))?;
-    let write = Write::Undelete(Undelete { bucket: bucket.id, key: key.clone(), seq, replace });
-    let (back, outcome) = match admin.cluster.write(bucket, &key, &write).await {
-        Ok(WriteOutcome::Stored { seq, .. }) => (true, seq.to_string()),
-        Ok(_) => return Err(OperationError::UnexpectedResponse.into()),
-        Err(OperationError::Write(Refusal::InTheWay)) => {
-            (false, "the key has a current object or a newer version: use --replace to overwrite it".to_owned())
-        }
-        Err(OperationError::Write(refusal)) => (false, refusal.to_string()),
-        Err(error) => return Err(error.into()),
-    };
-    Ok(Undeleted { key: name, back, outcome, ..Default::default() })
 }
 
 #[cfg(test)]
@@ -385,8 +390,8 @@ mod tests {
             page(vec![gone("b", 5, false)]),
         ])
         .deleted;
-        let keys = |found: Vec<(String, Option<Seq>)>| {
-            found.into_iter().map(|(key, seq)| format!("{key}{}", seq.unwrap().index)).collect::<Vec<_>>()
+        let keys = |found: Vec<(String, Seq)>| {
+            found.into_iter().map(|(key, seq)| format!("{key}{}", seq.index)).collect::<Vec<_>>()
         };
         assert_eq!(keys(newest(kept.clone(), false)), ["a9", "b5"]);
         assert_eq!(keys(newest(kept, true)), ["a9", "b5", "c3"]);

@@ -1,9 +1,12 @@
 //! Finds the objects that were purged within the undelete window, because space was short, or have just expired.
 
+use std::collections::BTreeMap;
+
 use futures::future::join_all;
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::deleted::{PURGED, PurgedKeys, PurgedQuery};
+use holdfast_wire::deleted::{PURGED, PurgeGap, PurgeReport, PurgedKeys, PurgedQuery};
 use holdfast_wire::error::CallError;
+use holdfast_wire::history::HistoryWindow;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
@@ -49,29 +52,57 @@ impl PurgedView {
 
 pub async fn list(admin: &Admin, name: &str, prefix: &str) -> Result<Vec<PurgedView>, AdminError> {
     let bucket = admin.bucket(name).await?;
-    Ok(find(admin, &bucket, prefix)
-        .await?
-        .iter()
-        .filter(|keys| !keys.expired)
-        .map(|keys| PurgedView::of(keys, prefix))
-        .collect())
+    let purges = find(admin, &bucket, prefix).await?;
+
+    let doubt =
+        purges.doubt(&bucket, None).map(|outcome| PurgedView { key: format!("{prefix}*"), replaced: false, outcome });
+    let known = purges.keys.iter().filter(|keys| !keys.expired).map(|keys| PurgedView::of(keys, prefix));
+    Ok(doubt.into_iter().chain(known).collect())
+}
+
+/// What all nodes together know.
+pub(super) struct Purges {
+    pub keys: Vec<PurgedKeys>,
+    /// The latest gap that all replicas of some shard have.
+    gap: Option<PurgeGap>,
+}
+
+impl Purges {
+    /// The reason why more keys may be gone. `oldest_ms` is the earliest removal among the objects that were restored.
+    pub fn doubt(&self, bucket: &Bucket, oldest_ms: Option<u64>) -> Option<String> {
+        // A history is never purged early.
+        let gap = self.gap.filter(|gap| gap.until_ms > bucket.created_ms && HistoryWindow::of(bucket).is_none())?;
+        (gap.is_recent || oldest_ms.is_some_and(|oldest_ms| oldest_ms < gap.until_ms)).then(|| {
+            format!(
+                "it is unknown whether objects with this prefix were purged before {}, when a shard was restored or \
+                 moved to other nodes",
+                timestamp::format(gap.until_ms)
+            )
+        })
+    }
 }
 
 /// Queries all live nodes, because a shard's leader may have received its copy after a purge. Every leader must respond.
-pub(super) async fn find(admin: &Admin, bucket: &Bucket, prefix: &str) -> Result<Vec<PurgedKeys>, AdminError> {
+pub(super) async fn find(admin: &Admin, bucket: &Bucket, prefix: &str) -> Result<Purges, AdminError> {
     let view = admin.cluster.known_view()?;
     let query = &PurgedQuery { bucket: bucket.id, prefix: prefix.to_owned() };
     let leaders: Vec<_> = view.map().shards().filter_map(|place| Some(view.leader(place.group)?.node)).collect();
     let nodes = view.nodes().filter(|node| node.alive(Instant::now()) || leaders.contains(&node.link.node));
     let nodes: Vec<_> = nodes.map(|node| node.link.node).collect();
-    let calls =
-        nodes.iter().map(|node| admin.cluster.call_node::<_, Vec<PurgedKeys>>(*node, PURGED, query, READ_TIMEOUT));
+    let calls = nodes.iter().map(|node| admin.cluster.call_node::<_, PurgeReport>(*node, PURGED, query, READ_TIMEOUT));
     let responses = join_all(calls).await;
 
     let mut found = Vec::new();
+    let mut gaps = BTreeMap::new();
     for (node, response) in nodes.into_iter().zip(responses) {
         match response {
-            Ok(keys) => found.extend(keys),
+            Ok(report) => {
+                found.extend(report.keys);
+                for (shard, gap) in report.gaps.0.unwrap_or_default() {
+                    let shortest = gaps.entry(shard).or_insert(gap);
+                    *shortest = gap.min(*shortest);
+                }
+            }
             // An older release notes no purges.
             Err(CallError::Malformed { reason }) if reason.starts_with("no such path") => {}
             Err(error) if leaders.contains(&node) => {
@@ -88,7 +119,8 @@ pub(super) async fn find(admin: &Admin, bucket: &Bucket, prefix: &str) -> Result
         a.first == b.first && a.last == b.last && (a.is_one_key() || a.covered == b.covered && a.expired == b.expired)
     });
     found.reverse();
-    Ok(found)
+    let gap = view.map().shards().filter_map(|place| *gaps.get(&place.group)?).max();
+    Ok(Purges { keys: found, gap })
 }
 
 #[cfg(test)]

@@ -35,11 +35,20 @@ pub fn routes() -> Vec<Route> {
         .json(|admin, request| async move {
             purged::list(&admin, request.parameter(0), &request.query("prefix").unwrap_or_default()).await
         }),
+        RouteSpec::new(
+            Method::GET,
+            "/v1/buckets/{name}/undelete",
+            "undelete",
+            "Get the start time for a restore that replaces objects",
+        )
+        .right(Right::Prefix(&["s3:ListBucketVersions"]))
+        .json(|admin, request| async move { super::start(&admin, request.parameter(0)).await }),
         RouteSpec::new(Method::POST, "/v1/buckets/{name}/undelete", "undelete", "Restore objects, and report on each")
             .right(Right::Keys(&["s3:GetObjectVersion", "s3:PutObject"]))
             .body::<UndeleteRequest>()
             .query(&[
                 ("after", "With a prefix: continue after the key of the previous response's entry with `more`"),
+                ("started", "When repeating a request: the start time, after which written keys are left alone"),
                 ("step", "With `true`, stop restoring a prefix after a few seconds, and end the response with `more`"),
             ])
             .json(undelete),
@@ -53,6 +62,10 @@ async fn deleted(admin: Arc<Admin>, request: RouteRequest) -> Result<Vec<Deleted
 }
 
 async fn undelete(admin: Arc<Admin>, request: RouteRequest) -> Result<Vec<Undeleted>, AdminError> {
-    let span = RestoreSpan { after: request.query("after"), is_step: request.query("step").as_deref() == Some("true") };
+    let span = RestoreSpan {
+        after: request.query("after"),
+        is_step: request.query("step").as_deref() == Some("true"),
+        started: request.query("started"),
+    };
     super::undelete(&admin, request.parameter(0), &request.body()?, span).await
 }

@@ -22,7 +22,7 @@ impl Write {
             Self::Replicate(replica) => replica.version().and_then(|version| version.object.detail.seal.as_ref()),
             Self::Delete { .. } | Self::CopyPart(_) | Self::Rename(_) | Self::Amend(_) | Self::PutPart(_) => None,
             Self::CompleteUpload(_) | Self::AbortUpload { .. } | Self::Undelete(_) | Self::Differs(_) => None,
-            Self::Rewind(_) => None,
+            Self::Rewind(_) | Self::RestrictedRewind(..) => None,
         };
         seal.is_some_and(|seal| matches!(seal.by, SealedBy::Transit(_) | SealedBy::Kms(_)))
     }

@@ -17,6 +17,7 @@ use crate::id::{BucketId, GroupId, ObjectKey, RequestId, Seq, UploadId, VersionI
 use crate::lock::{ObjectLock, Retention};
 use crate::migration::IngestVersion;
 use crate::object::{Attributes, Checksum, NewBody, Upload};
+use crate::recovery::ObjectAccess;
 use crate::replication::{KeyDifferences, ReplicaRefusal, ReplicaWrite};
 use crate::split::Split;
 use crate::trailing::TrailingField;
@@ -83,6 +84,8 @@ pub enum Write {
     Rewrap(Rewrap),
     /// Gives keys the objects that they had at an earlier time.
     Rewind(Rewind),
+    /// A rewind with one entry for each step, which may give the restored object another ACL and other tags.
+    RestrictedRewind(Rewind, Vec<Option<ObjectAccess>>),
 }
 
 impl Write {
@@ -104,7 +107,7 @@ impl Write {
             Self::Replicate(replica) => replica.bucket,
             Self::Differs(differences) => differences.bucket,
             Self::Rewrap(rewrap) => rewrap.bucket,
-            Self::Rewind(rewind) => rewind.bucket,
+            Self::Rewind(rewind) | Self::RestrictedRewind(rewind, _) => rewind.bucket,
         }
     }
 
@@ -120,7 +123,7 @@ impl Write {
             Self::Undelete(undelete) => Some(&undelete.key),
             Self::Ingest(bring) => Some(&bring.key),
             Self::Replicate(replica) => replica.version().map(|_| &replica.key),
-            Self::Differs(_) | Self::Rewrap(_) | Self::Rewind(_) => None,
+            Self::Differs(_) | Self::Rewrap(_) | Self::Rewind(_) | Self::RestrictedRewind(..) => None,
             Self::Delete { .. } | Self::Amend(_) | Self::CreateUpload { .. } | Self::AbortUpload { .. } => None,
         }
     }
@@ -132,7 +135,7 @@ impl Write {
             Self::PutPart(part) => Some(&part.body),
             Self::Ingest(bring) => bring.body(),
             Self::Replicate(replica) => replica.body(),
-            Self::Differs(_) | Self::Rewrap(_) | Self::Rewind(_) => None,
+            Self::Differs(_) | Self::Rewrap(_) | Self::Rewind(_) | Self::RestrictedRewind(..) => None,
             Self::Copy(_) | Self::CopyPart(_) | Self::Rename(_) | Self::CompleteUpload(_) | Self::Undelete(_) => None,
             Self::Delete { .. } | Self::Amend(_) | Self::CreateUpload { .. } | Self::AbortUpload { .. } => None,
         }
@@ -145,7 +148,9 @@ impl Write {
             Self::Put(put) => !put.condition.is_none() || put.attributes.lock != ObjectLock::default(),
             Self::Delete { keys, .. } => keys.iter().any(|key| key.version.is_some() || !key.condition.is_none()),
             Self::CreateUpload { .. } => false,
-            Self::Replicate(_) | Self::Differs(_) | Self::Rewrap(_) | Self::Rewind(_) => true,
+            Self::Replicate(_) | Self::Differs(_) | Self::Rewrap(_) | Self::Rewind(_) | Self::RestrictedRewind(..) => {
+                true
+            }
             Self::Copy(_) | Self::CopyPart(_) | Self::Rename(_) | Self::Amend(_) | Self::Ingest(_) => true,
             Self::PutPart(_) | Self::CompleteUpload(_) | Self::AbortUpload { .. } | Self::Undelete(_) => true,
         }

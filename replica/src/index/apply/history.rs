@@ -5,9 +5,13 @@
 //! [`LastChanges`](Table::LastChanges) links a key's changes, and keeps their times from going backwards.
 //! [`Activity`](Table::Activity) has the running totals at the start of every second with a change.
 
+use holdfast_wire::acl::{Grant, Grantee};
+use holdfast_wire::format::HISTORY_DETAIL_FORMAT;
 use holdfast_wire::history::{HistoryState, HistoryUsage, HistoryWindow, RETAINED_BYTES_MIN};
 use holdfast_wire::id::{BucketId, ObjectKey, Seq};
 use holdfast_wire::object::Object;
+use holdfast_wire::recovery::ObjectAccess;
+use holdfast_wire::trailing::OmittedField;
 
 use super::draft::Draft;
 use super::undelete::{self, BATCH_SIZE};
@@ -16,7 +20,9 @@ use crate::index::batch::PIECES;
 use crate::index::command::CommandOutcome;
 use crate::index::key::history::HistoryKey;
 use crate::index::key::{self, Table};
-use crate::index::record::{KeyChange, LastChange};
+use crate::index::record::{self, KeyChange, LastChange};
+use crate::index::rows::read;
+use crate::index::setbacks::Setbacks;
 
 const SECOND_MS: u64 = 1000;
 
@@ -43,15 +49,20 @@ pub fn is_on(draft: &Draft<'_>, bucket: BucketId) -> bool {
     draft.history(bucket).is_some_and(|history| history.keep_ms.is_some())
 }
 
-/// Whether the history holds an object, which keeps the bucket from being deleted.
+/// Whether the history is part of the bucket's usage, which keeps the bucket from being deleted.
 pub fn holds_objects(draft: &Draft<'_>, bucket: BucketId) -> bool {
-    draft.history(bucket).is_some_and(|history| history.usage.objects > 0)
+    draft.history(bucket).is_some_and(|history| history.usage.bytes > 0)
 }
 
-/// Records that a key loses its current object `seq`.
-pub fn note_removal(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, seq: Seq) -> Result<(), IndexError> {
+/// Records that a key loses its current object.
+pub fn note_removal(
+    draft: &mut Draft<'_>,
+    bucket: BucketId,
+    key: &ObjectKey,
+    object: &Object,
+) -> Result<(), IndexError> {
     if is_on(draft, bucket) {
-        note(draft, bucket, key, Some(seq), 0)?;
+        note(draft, bucket, key, Some(object), 0)?;
         draft.change_history(bucket, |history| history.totals.deletes += 1);
     }
     Ok(())
@@ -75,15 +86,60 @@ pub fn note_write(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey) -> R
     Ok(())
 }
 
+/// Records the ACL and tags of a current object that is about to become `after`. An ACL that only loses grants needs no
+/// row, because a rewind never gives them back. A full quota therefore cannot keep an object public.
+pub fn note_amendment(
+    draft: &mut Draft<'_>,
+    bucket: BucketId,
+    key: &ObjectKey,
+    before: &Object,
+    after: &Object,
+) -> Result<(), IndexError> {
+    if !is_on(draft, bucket) || draft.format() < HISTORY_DETAIL_FORMAT {
+        return Ok(());
+    }
+    let access = ObjectAccess::of(before);
+    let owner = Grantee::Owner(before.summary.owner.clone());
+    let is_old = |grant: &Grant| grant.grantee == owner || access.includes(grant);
+    if access.tags == after.detail.tags && after.detail.acl.iter().flat_map(|acl| &acl.0).all(is_old) {
+        return Ok(());
+    }
+
+    let last = draft.record::<LastChange>(&key::history::last_change(bucket, key))?;
+    note(draft, bucket, key, Some(before), 0)?;
+    last.and_then(|last| last.restored).map_or(Ok(()), |source| note_restored(draft, bucket, key, source))
+}
+
+/// Compares the entry's time with those of the history.
+fn note_time(draft: &mut Draft<'_>, bucket: BucketId) -> Result<(), IndexError> {
+    let now_ms = draft.place.now_ms;
+    let Some(history) = draft.history(bucket).filter(|_| draft.format() >= HISTORY_DETAIL_FORMAT) else {
+        return Ok(());
+    };
+
+    let row = key::bucket(Table::Setbacks, bucket);
+    let before: Setbacks = draft.record(&row)?.unwrap_or_default();
+    let after = before.at(draft.before(), bucket, &history, now_ms)?;
+    if after != before {
+        draft.put(row, &after);
+    }
+    Ok(())
+}
+
 /// Records that a key changes from the object `before`, no earlier than `not_before_ms`. Further changes in the same
 /// millisecond add no row, because no time lies between them. The history must be on.
 pub fn note(
     draft: &mut Draft<'_>,
     bucket: BucketId,
     key: &ObjectKey,
-    before: Option<Seq>,
+    before: Option<&Object>,
     not_before_ms: u64,
 ) -> Result<(), IndexError> {
+    // A busy bucket pays for this only once a second.
+    if draft.history(bucket).is_some_and(|history| history.latest_ms / SECOND_MS != draft.place.now_ms / SECOND_MS) {
+        note_time(draft, bucket)?;
+    }
+
     let link = key::history::last_change(bucket, key);
     let last_ms = draft.record::<LastChange>(&link)?.map(|last| last.time_ms);
     let since_ms = last_ms.unwrap_or(0);
@@ -93,7 +149,14 @@ pub fn note(
         return Ok(());
     }
 
-    draft.put(key::history::change(bucket, time_ms, key), &KeyChange { before, since_ms });
+    let access = (draft.format() >= HISTORY_DETAIL_FORMAT).then(|| before.map(ObjectAccess::of).unwrap_or_default());
+    let change = KeyChange { before: before.map(|object| object.summary.seq), since_ms, access: OmittedField(access) };
+    let added = change.usage(key);
+    draft.put(key::history::change(bucket, time_ms, key), &change);
+    if added.bytes > 0 {
+        draft.recount(bucket, |usage| usage.bytes += added.bytes);
+    }
+
     let Some(mut history) = draft.history(bucket) else { return Ok(()) };
     let second_ms = time_ms - time_ms % SECOND_MS;
     if history.latest_ms < second_ms {
@@ -101,7 +164,7 @@ pub fn note(
     }
     include(&mut history, time_ms);
     history.latest_ms = history.latest_ms.max(time_ms);
-    history.usage.changes += 1;
+    history.usage = history.usage.plus(added);
     draft.put_history(bucket, Some(history));
     Ok(())
 }
@@ -153,12 +216,26 @@ pub fn trim(draft: &mut Draft<'_>, bucket: BucketId) -> Result<CommandOutcome, I
     let Some(history) = draft.history(bucket) else { return Ok(CommandOutcome::Done) };
     let cutoff_ms = history.cutoff_ms(draft.place.now_ms);
 
+    if draft.format() >= HISTORY_DETAIL_FORMAT {
+        note_time(draft, bucket)?;
+        if !history.is_due(draft.place.now_ms) {
+            return Ok(CommandOutcome::Done);
+        }
+        // The loss has left the window.
+        if history.replaces_lost_shard() {
+            draft.change_history(bucket, |history| history.horizon_ms = history.oldest_ms.unwrap_or(0));
+        }
+    }
+
     let next_row_ms = trim_rows(draft, bucket, cutoff_ms)?;
     let next_second_ms = trim_activity(draft, bucket, cutoff_ms)?;
     let oldest_ms = next_row_ms.into_iter().chain(next_second_ms).min();
 
     if history.keep_ms.is_none() && oldest_ms.is_none() {
         draft.put_history(bucket, None);
+        if draft.format() >= HISTORY_DETAIL_FORMAT {
+            draft.remove(key::bucket(Table::Setbacks, bucket));
+        }
     } else {
         draft.change_history(bucket, |history| history.oldest_ms = oldest_ms);
     }
@@ -170,7 +247,7 @@ fn trim_rows(draft: &mut Draft<'_>, bucket: BucketId, cutoff_ms: u64) -> Result<
     let corrupt = || IndexError::Corrupt { table: Table::History as u8 };
     let mut pieces = 0;
     for (count, row) in draft.before().under(&key::bucket(Table::History, bucket)).enumerate() {
-        let (suffix, _) = row?;
+        let (suffix, value) = row?;
         let HistoryKey { time_ms, key, retained } = key::history::read(&suffix).ok_or_else(corrupt)?;
         if time_ms > cutoff_ms || count == BATCH_SIZE || pieces >= PIECES {
             return Ok(Some(time_ms));
@@ -178,16 +255,26 @@ fn trim_rows(draft: &mut Draft<'_>, bucket: BucketId, cutoff_ms: u64) -> Result<
 
         match retained {
             Some(seq) => pieces += undelete::forget_one(draft, bucket, &key, seq)?.ok_or_else(corrupt)?,
-            None => forget_change(draft, bucket, &key, time_ms)?,
+            None => forget_change(draft, bucket, &key, time_ms, &read(&suffix, record::decode(&value))?)?,
         }
         draft.change_history(bucket, |history| history.horizon_ms = history.horizon_ms.max(time_ms));
     }
     Ok(None)
 }
 
-fn forget_change(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, time_ms: u64) -> Result<(), IndexError> {
+fn forget_change(
+    draft: &mut Draft<'_>,
+    bucket: BucketId,
+    key: &ObjectKey,
+    time_ms: u64,
+    change: &KeyChange,
+) -> Result<(), IndexError> {
+    let freed = change.usage(key);
     draft.remove(key::history::change(bucket, time_ms, key));
-    draft.change_history(bucket, |history| history.usage.changes -= 1);
+    draft.change_history(bucket, |history| history.usage = history.usage.less(freed));
+    if freed.bytes > 0 {
+        draft.recount(bucket, |usage| usage.bytes -= freed.bytes);
+    }
 
     let link = key::history::last_change(bucket, key);
     if draft.record::<LastChange>(&link)?.is_some_and(|last| last.time_ms == time_ms) {

@@ -40,7 +40,7 @@ use holdfast_wire::id::{BlobId, BucketId, ObjectKey};
 use holdfast_wire::migration::{MigrationStage, STAGING, ShardBucketState};
 use holdfast_wire::object::NewBody;
 use holdfast_wire::planted::PlantedBug;
-use holdfast_wire::replication::{Era, SiteRole};
+use holdfast_wire::replication::Era;
 use holdfast_wire::request::{Refusal, Write, WriteOutcome};
 pub use lifecycle::due as due_of;
 pub use multipart::PART_MIN;
@@ -148,11 +148,8 @@ fn write(draft: &mut Draft<'_>, write: Write) -> Result<WriteOutcome, ApplyError
     if feed::is_paused(draft, bucket.id) && feed::may_record(&write) {
         return Err(Refusal::BacklogFull.into());
     }
-    let before = draft.usage(bucket.id).weight();
+    let growth = quota::GrowthCheck::before(draft, &bucket, &write);
     let touched = migration::touched(&bucket, &write);
-    // Quotas never block a delete, even if it creates a delete marker, nor a rewind, nor what a primary has accepted.
-    let is_unlimited =
-        matches!(write, Write::Delete { .. } | Write::Rewind(_)) || SiteRole::of(&bucket) == Some(SiteRole::Standby);
     let outcome = match write {
         Write::Put(put) => object::put(draft, &bucket, put),
         Write::Delete { keys, bypass_governance, .. } => object::delete(draft, &bucket, keys, bypass_governance),
@@ -173,11 +170,12 @@ fn write(draft: &mut Draft<'_>, write: Write) -> Result<WriteOutcome, ApplyError
         Write::Ingest(version) => migration::store_version(draft, &bucket, *version),
         Write::Replicate(replica) => replication::standby::apply(draft, &bucket, *replica),
         Write::Differs(differences) => replication::differs(draft, &bucket, differences),
-        Write::Rewind(steps) => rewind::apply(draft, &bucket, steps),
+        Write::Rewind(steps) => rewind::apply(draft, &bucket, steps, Vec::new()),
+        Write::RestrictedRewind(steps, restrictions) => rewind::apply(draft, &bucket, steps, restrictions),
         Write::Rewrap(_) => unreachable!("a rewrap is applied before the checks for client writes"),
     }?;
-    if !is_unlimited {
-        quota::check_quota(draft, &bucket, before)??;
+    if let Some(growth) = growth {
+        growth.check(draft, bucket.id)??;
     }
     migration::note(draft, &bucket, touched, &outcome)?;
     Ok(outcome)

@@ -11,7 +11,7 @@ use holdfast_wire::request::{Amend, Amendment, DeleteKey, Deleted, PutObject, Re
 
 use super::draft::Draft;
 use super::version::{self, LocatedVersion};
-use super::{ApplyError, feed, held, lock, migration};
+use super::{ApplyError, feed, held, history, lock, migration};
 use crate::index::IndexError;
 
 pub fn put(draft: &mut Draft<'_>, bucket: &Bucket, put: PutObject) -> Result<WriteOutcome, ApplyError> {
@@ -136,6 +136,9 @@ pub fn amend(draft: &mut Draft<'_>, bucket: &Bucket, amend: Amend) -> Result<Wri
             object.detail.lock = lock::with_retention(bucket, protection, retention, now_ms, bypass_governance)?;
         }
         Amendment::LegalHold(hold) => object.detail.lock = lock::with_hold(bucket, protection, hold)?,
+    }
+    if current {
+        history::note_amendment(draft, bucket.id, &amend.key, &before, &object)?;
     }
     version::replace(draft, bucket.id, &amend.key, &before, &object, current);
     feed::record(draft, bucket, kind, &amend.key, &object);

@@ -33,8 +33,8 @@ pub fn remove(draft: &mut Draft<'_>, BlobReference { bucket, key, named }: &Blob
 /// Gives an empty shard, which replaces a lost one, its copy of a bucket.
 pub fn install_bucket(draft: &mut Draft<'_>, bucket: &Bucket) -> Result<(), IndexError> {
     bucket::install(draft, bucket.clone())?;
-    // A horizon of now would make the history of every other shard unusable.
-    draft.change_history(bucket.id, |history| history.horizon_ms = 0);
+    // A horizon of now would make the history of every other shard unusable. `oldest_ms` keeps the time of the loss.
+    draft.change_history(bucket.id, |history| history.oldest_ms = Some(std::mem::take(&mut history.horizon_ms)));
     Ok(())
 }
 

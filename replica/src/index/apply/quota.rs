@@ -6,9 +6,12 @@
 //! active.
 
 use holdfast_wire::bucket::Bucket;
+use holdfast_wire::format::HISTORY_DETAIL_FORMAT;
+use holdfast_wire::history::HistoryUsage;
 use holdfast_wire::id::BucketId;
-use holdfast_wire::request::Refusal;
-use holdfast_wire::usage::QuotaShare;
+use holdfast_wire::replication::SiteRole;
+use holdfast_wire::request::{Amend, Amendment, Refusal, Write};
+use holdfast_wire::usage::{QuotaShare, Usage};
 
 use super::draft::Draft;
 use crate::index::IndexError;
@@ -16,20 +19,54 @@ use crate::index::command::{CommandOutcome, QuotaStep};
 use crate::index::key::{self, Table};
 use crate::index::record::QuotaAllowance;
 
-/// Checks that the drafted changes do not grow the bucket beyond its share. `before` is its weight without them.
-pub fn check_quota(draft: &Draft<'_>, bucket: &Bucket, before: QuotaShare) -> Result<Result<(), Refusal>, IndexError> {
-    if bucket.configuration.quota.is_none() {
-        return Ok(Ok(()));
+/// A bucket's counters before a write that its quota may refuse.
+pub struct GrowthCheck {
+    usage: Usage,
+    history: HistoryUsage,
+    is_delete: bool,
+}
+
+impl GrowthCheck {
+    /// Quotas never block a rewind, the removal of tags, or what a primary has accepted.
+    pub fn before(draft: &Draft<'_>, bucket: &Bucket, write: &Write) -> Option<Self> {
+        bucket.configuration.quota?;
+        let is_limited = match write {
+            Write::Rewind(_) | Write::RestrictedRewind(..) => false,
+            Write::Amend(Amend { change: Amendment::Tags(tags), .. }) => !tags.is_empty(),
+            Write::Delete { .. } => draft.format() >= HISTORY_DETAIL_FORMAT,
+            _ => true,
+        };
+        (is_limited && SiteRole::of(bucket) != Some(SiteRole::Standby)).then(|| Self {
+            usage: draft.usage(bucket.id),
+            history: draft.history(bucket.id).unwrap_or_default().usage,
+            is_delete: matches!(write, Write::Delete { .. }),
+        })
     }
-    let after = draft.usage(bucket.id).weight();
-    let need = after.less(before);
-    if need == QuotaShare::default() {
-        return Ok(Ok(()));
+
+    /// Checks that the drafted changes do not grow the bucket beyond its share.
+    pub fn check(&self, draft: &Draft<'_>, bucket: BucketId) -> Result<Result<(), Refusal>, IndexError> {
+        let after = draft.usage(bucket).weight();
+        let mut need = after.less(self.usage.weight());
+        if self.is_delete {
+            need = QuotaShare { bytes: if self.only_empties(draft, bucket) { 0 } else { need.bytes }, objects: 0 };
+        }
+        if need == QuotaShare::default() {
+            return Ok(Ok(()));
+        }
+
+        let allowance: Option<QuotaAllowance> = draft.record(&key::bucket(Table::Allowances, bucket))?;
+        let share = allowance.unwrap_or_default().share;
+        let beyond = need.bytes > 0 && after.bytes > share.bytes || need.objects > 0 && after.objects > share.objects;
+        Ok(if beyond { Err(Refusal::ShareUsedUp { need }) } else { Ok(()) })
     }
-    let allowance: Option<QuotaAllowance> = draft.record(&key::bucket(Table::Allowances, bucket.id))?;
-    let share = allowance.unwrap_or_default().share;
-    let beyond = need.bytes > 0 && after.bytes > share.bytes || need.objects > 0 && after.objects > share.objects;
-    Ok(if beyond { Err(Refusal::ShareUsedUp { need }) } else { Ok(()) })
+
+    /// Whether a delete pays for the changes that it adds to the history with progress towards an empty bucket, so that
+    /// it cannot be repeated forever. Each current object less pays for one change, and each removed version for two:
+    /// the removal of its delete marker may uncover an older version.
+    fn only_empties(&self, draft: &Draft<'_>, bucket: BucketId) -> bool {
+        let added = draft.history(bucket).unwrap_or_default().usage.less(self.history);
+        added.changes + draft.usage(bucket).objects <= self.usage.objects + 2 * added.objects
+    }
 }
 
 /// Applies one step of a quota round.

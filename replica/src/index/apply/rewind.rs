@@ -2,20 +2,22 @@
 //! write or delete of its key, so it is recorded, causes an event and removes no locked version.
 
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::history::{Rewind, RewindStep};
+use holdfast_wire::history::{LEAD_MAX_MS, Rewind, RewindStep};
 use holdfast_wire::id::{BucketId, ObjectKey, Seq};
 use holdfast_wire::object::Object;
+use holdfast_wire::recovery::ObjectAccess;
 use holdfast_wire::request::{DeleteKey, Deleted, Refusal, WriteOutcome};
 
 use super::draft::Draft;
 use super::{ApplyError, copy, held, history, object, undelete, version};
 use crate::index::{IndexError, key};
 
-/// How far ahead of the leader's clock a step may be recorded. The time comes from a client's cursor, and a key's later
-/// changes cannot be recorded before it.
-const LEAD_MAX_MS: u64 = 5000;
-
-pub(super) fn apply(draft: &mut Draft<'_>, bucket: &Bucket, rewind: Rewind) -> Result<WriteOutcome, ApplyError> {
+pub(super) fn apply(
+    draft: &mut Draft<'_>,
+    bucket: &Bucket,
+    rewind: Rewind,
+    restrictions: Vec<Option<ObjectAccess>>,
+) -> Result<WriteOutcome, ApplyError> {
     // Without a history, the rewind could not be undone.
     if !history::is_on(draft, bucket.id) {
         return Err(Refusal::NoHistory.into());
@@ -23,8 +25,9 @@ pub(super) fn apply(draft: &mut Draft<'_>, bucket: &Bucket, rewind: Rewind) -> R
 
     let not_before_ms = rewind.undo_ms.min(draft.place.now_ms + LEAD_MAX_MS) + 1;
     let mut keys = Vec::with_capacity(rewind.steps.len());
+    let mut restrictions = restrictions.into_iter();
     for step in rewind.steps {
-        keys.push(match apply_step(draft, bucket, step, not_before_ms) {
+        keys.push(match apply_step(draft, bucket, step, restrictions.next().flatten(), not_before_ms) {
             Ok(()) => Ok(Deleted::default()),
             Err(ApplyError::Refused(refusal)) => Err(refusal),
             Err(ApplyError::Failed(error)) => return Err(error.into()),
@@ -33,7 +36,13 @@ pub(super) fn apply(draft: &mut Draft<'_>, bucket: &Bucket, rewind: Rewind) -> R
     Ok(WriteOutcome::Deleted { seq: draft.place.seq(), keys })
 }
 
-fn apply_step(draft: &mut Draft<'_>, bucket: &Bucket, step: RewindStep, not_before_ms: u64) -> Result<(), ApplyError> {
+fn apply_step(
+    draft: &mut Draft<'_>,
+    bucket: &Bucket,
+    step: RewindStep,
+    restriction: Option<ObjectAccess>,
+    not_before_ms: u64,
+) -> Result<(), ApplyError> {
     held(draft, bucket, &step.key)?;
     let current = draft.object(bucket.id, &step.key)?;
     if current.as_ref().map(|object| object.summary.seq) != step.current {
@@ -44,9 +53,13 @@ fn apply_step(draft: &mut Draft<'_>, bucket: &Bucket, step: RewindStep, not_befo
         None => None,
     };
 
-    history::note(draft, bucket.id, &step.key, step.current, not_before_ms)?;
+    history::note(draft, bucket.id, &step.key, current.as_ref(), not_before_ms)?;
     match source {
         Some(mut source) => {
+            if let Some(ObjectAccess { acl, tags }) = restriction {
+                source.detail.acl = acl;
+                source.detail.tags = tags;
+            }
             source.detail.pieces = copy::share(draft, &source.detail.pieces)?;
             undelete::restore(draft, bucket, &step.key, source, current).map(drop)
         }

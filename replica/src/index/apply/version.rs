@@ -330,7 +330,7 @@ fn take(
 ) -> Result<(), IndexError> {
     let Summary { seq, size, versioned, .. } = object.summary;
     if current {
-        history::note_removal(draft, bucket, key, seq)?;
+        history::note_removal(draft, bucket, key, object)?;
     }
     draft.remove(row(bucket, key, seq, current));
     lifecycle::unschedule(draft, bucket, key, object);

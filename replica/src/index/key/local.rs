@@ -12,6 +12,7 @@
 //! 05  Purged    –                         the keys that were purged within the undelete window; see `purged`
 //! 06  Expired   –                         the deleted keys whose undelete window has recently ended
 //! 07  Padding   –                         the padding of the coded blobs; see `padding`
+//! 10  PurgeGap  –                         the time before which purges may not be noted; see `purged`
 //! ```
 //!
 //! Snapshots, backups, splits and the state hash see only the active generation. Releases up to format 3 read only the
@@ -65,6 +66,10 @@ pub fn purged(group: GroupId) -> Vec<u8> {
 
 pub fn expired(group: GroupId) -> Vec<u8> {
     local(group, 6, &[])
+}
+
+pub fn purge_gap(group: GroupId) -> Vec<u8> {
+    local(group, 0x10, &[])
 }
 
 pub fn padding(group: GroupId) -> Vec<u8> {

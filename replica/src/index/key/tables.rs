@@ -109,6 +109,8 @@ pub enum Table {
     LastChanges = 0x72,
     /// Running totals of the writes and deletes of buckets that have a history, by time.
     Activity = 0x73,
+    /// The setbacks of the clock that each bucket's history has seen.
+    Setbacks = 0x74,
 }
 
 impl Table {
@@ -166,6 +168,7 @@ impl Table {
         Self::History,
         Self::LastChanges,
         Self::Activity,
+        Self::Setbacks,
     ];
 
     /// The table of a key without group and generation.

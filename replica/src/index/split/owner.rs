@@ -61,6 +61,7 @@ impl Placements {
             | Table::Format
             | Table::Reindex
             | Table::Resumptions
+            | Table::Setbacks
             | Table::SiteTerm
             | Table::FinishedAt
             | Table::Bodies => Ok(RowOwner::Both),

@@ -156,6 +156,10 @@ pub fn may_record(write: &Write) -> bool {
         Write::Rewrap(_) => false,
         Write::Ingest(bring) => matches!(bring.rank, VersionRank::Newest { .. }),
         Write::Put(_) | Write::Delete { .. } | Write::Copy(_) | Write::Rename(_) | Write::Amend(_) => true,
-        Write::CompleteUpload(_) | Write::Undelete(_) | Write::Replicate(_) | Write::Rewind(_) => true,
+        Write::CompleteUpload(_)
+        | Write::Undelete(_)
+        | Write::Replicate(_)
+        | Write::Rewind(_)
+        | Write::RestrictedRewind(..) => true,
     }
 }

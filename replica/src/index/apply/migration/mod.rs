@@ -138,7 +138,7 @@ pub fn touched(bucket: &Bucket, write: &Write) -> Vec<(ObjectKey, Touch)> {
         Write::PutPart(_) | Write::CopyPart(_) | Write::AbortUpload { .. } | Write::Ingest(_) => Vec::new(),
         Write::Replicate(_) | Write::Differs(_) | Write::Rewrap(_) => Vec::new(),
         // A bucket that is being migrated has no history.
-        Write::Rewind(_) => Vec::new(),
+        Write::Rewind(_) | Write::RestrictedRewind(..) => Vec::new(),
     }
 }
 

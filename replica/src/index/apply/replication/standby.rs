@@ -188,6 +188,9 @@ impl StandbyKey<'_, '_> {
         let detail = Detail { tags, acl, lock, seal, noncurrent_ms, ..before.clone() };
         let object = Object { summary: known.object.summary.clone(), detail };
         if object != known.object {
+            if known.current {
+                history::note_amendment(self.draft, self.bucket.id, self.key, &known.object, &object)?;
+            }
             version::replace(self.draft, self.bucket.id, self.key, &known.object, &object, known.current);
         }
         for (_, kind) in changes.into_iter().filter(|(changed, _)| *changed) {

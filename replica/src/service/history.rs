@@ -1,0 +1,39 @@
+//! Answers the queries of rewinds and undeletes.
+
+use std::time::Duration;
+
+use holdfast_wire::error::CallError;
+use holdfast_wire::history::{HistoryQuery, HistoryResponse};
+use holdfast_wire::recovery::ShardTimes;
+
+use super::Handler;
+use crate::custody::probe;
+use crate::file::blocking;
+use crate::group::RaftGroup;
+use crate::index::IndexReader;
+
+pub async fn answer(
+    handler: &Handler,
+    group: &RaftGroup,
+    reader: IndexReader,
+    query: HistoryQuery,
+) -> Result<HistoryResponse, CallError> {
+    let now_ms = handler.member.now_ms();
+    let response = match query {
+        HistoryQuery::States(buckets) => reader.history_states(&buckets).map(HistoryResponse::States),
+        HistoryQuery::Activity(query) => reader.history_activity(&query),
+        // A plan makes thousands of index calls, which would compete with those of the previous page's write.
+        HistoryQuery::Plan(query) => blocking(|| reader.plan_rewind(&query, now_ms)),
+        HistoryQuery::Times(bucket) => reader.setbacks(bucket, now_ms).map(|setbacks| {
+            HistoryResponse::Times(ShardTimes { now_ms: handler.member.knows_the_time().then_some(now_ms), setbacks })
+        }),
+        HistoryQuery::Source { bucket, key, seq } => {
+            reader.undelete_source(bucket, &key, seq).map(|source| HistoryResponse::Source(Box::new(source)))
+        }
+        HistoryQuery::Unreadable { blobs, read_ms } => {
+            let read_time = Duration::from_millis(read_ms.into());
+            Ok(HistoryResponse::Unreadable(probe::unreadable(&handler.custody, group, blobs, read_time).await?))
+        }
+    };
+    response.map_err(CallError::unavailable)
+}

@@ -1,0 +1,81 @@
+//! Checks that an object which a rewind or an undelete is about to restore can be read, and will stay.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::history::{HistoryQuery, HistoryResponse};
+use holdfast_wire::id::{BlobId, ObjectKey};
+use holdfast_wire::object::Summary;
+use holdfast_wire::placement;
+use tokio::time::Instant;
+
+use super::{HistoryError, ask_shard};
+use crate::admin::{Admin, AdminError};
+use crate::claims;
+use crate::cluster::OperationError;
+
+pub const UNREADABLE: &str = "no node that is up has the object's data: see `holdfast cluster status`";
+
+/// How long one request lets the nodes verify files. The remaining ones are only opened.
+const READ_TIME: Duration = Duration::from_secs(1);
+/// The number of blobs in one query.
+const QUERY_BLOBS: usize = 128;
+/// An object that would expire within this time does not count as restored.
+const LIFE_MIN_MS: u64 = 60_000;
+
+/// The checks of one request.
+pub struct RestoreCheck<'a> {
+    pub admin: &'a Admin,
+    pub bucket: &'a Bucket,
+    /// The cluster's time at the start of the request.
+    pub now_ms: u64,
+    read_until: Instant,
+}
+
+impl<'a> RestoreCheck<'a> {
+    /// Fails if nothing that is restored to the bucket would stay.
+    pub fn new(admin: &'a Admin, bucket: &'a Bucket, now_ms: u64) -> Result<Self, AdminError> {
+        if claims::is_emptying(bucket)? {
+            return Err(AdminError::conflict(HistoryError::Reclaimed(bucket.name.to_string())));
+        }
+        Ok(Self { admin, bucket, now_ms, read_until: Instant::now() + READ_TIME })
+    }
+
+    pub fn point_of(&self, key: &ObjectKey) -> u64 {
+        placement::hash(self.bucket.id, self.bucket.placement, key)
+    }
+
+    /// The reason why such an object would be gone again at once, if there is one.
+    pub fn expiry(&self, key: &ObjectKey, size: u64, tags: &[(String, String)]) -> Option<String> {
+        let summary = Summary { size, modified_ms: self.now_ms, ..Summary::default() };
+        let (due_ms, rule) = self.bucket.configuration.lifecycle.as_ref()?.current(key.as_str(), &summary, tags)?;
+        (due_ms < self.now_ms + LIFE_MIN_MS)
+            .then(|| format!("the lifecycle rule {:?} would expire the object at once: change it first", rule.id))
+    }
+
+    /// The blobs that cannot be read. Each comes with the [point](Self::point_of) of its key.
+    pub async fn unreadable(&self, mut open: Vec<(u64, BlobId)>) -> Result<BTreeSet<BlobId>, AdminError> {
+        let mut unreadable = BTreeSet::new();
+        while let Some(&(point, _)) = open.last() {
+            let batch = open.split_off(open.len().saturating_sub(QUERY_BLOBS));
+            let blobs = batch.iter().map(|(_, blob)| *blob).collect();
+            let read_ms = self.read_until.saturating_duration_since(Instant::now()).as_millis() as u32;
+            let query = HistoryQuery::Unreadable { blobs, read_ms };
+            let Some((response, shard)) = ask_shard(self.admin, self.bucket, point, query).await? else { continue };
+            let HistoryResponse::Unreadable(found) = response else {
+                return Err(OperationError::UnexpectedResponse.into());
+            };
+
+            for (point, blob) in batch {
+                // A split may have moved the key.
+                if !shard.contains(point) {
+                    open.push((point, blob));
+                } else if found.contains(&blob) {
+                    unreadable.insert(blob);
+                }
+            }
+        }
+        Ok(unreadable)
+    }
+}

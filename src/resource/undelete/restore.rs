@@ -1,0 +1,142 @@
+//! Checks and restores single keys.
+
+use futures::{StreamExt, stream};
+use holdfast_wire::condition::{ETags, WriteCondition};
+use holdfast_wire::deleted::Undelete;
+use holdfast_wire::history::{HistoryQuery, HistoryResponse, LEAD_MAX_MS};
+use holdfast_wire::id::{BucketId, ObjectKey, Seq};
+use holdfast_wire::lock::ObjectLock;
+use holdfast_wire::object::{Attributes, Object};
+use holdfast_wire::recovery::UndeleteSource;
+use holdfast_wire::request::{CopyObject, Refusal, Write, WriteOutcome};
+
+use super::{CONCURRENCY, Undeleted, invalid};
+use crate::admin::AdminError;
+use crate::cluster::OperationError;
+use crate::resource::history::ask_shard;
+use crate::resource::history::check::{RestoreCheck, UNREADABLE};
+
+const OLD_MARKER: &str = "its delete marker is not within a history: name the key to restore it";
+const IN_THE_WAY: &str = "the key has a current object or a newer version: use --replace to overwrite it";
+
+/// Which object of a key is restored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Choice {
+    Newest,
+    Retained(Seq),
+    /// The newest, if the key has any, because a listing has shown a delete marker. A marker that no history covers may
+    /// be years old, so a prefix does not undo it.
+    BehindMarker {
+        is_in_history: bool,
+    },
+}
+
+pub struct Restorer<'a> {
+    pub check: RestoreCheck<'a>,
+    pub replace: bool,
+    /// When the restore that this request continues began, in Unix milliseconds.
+    pub started_ms: Option<u64>,
+}
+
+/// The text of a result: `Ok` if the key is back.
+type Outcome = Result<String, String>;
+
+impl Restorer<'_> {
+    pub async fn restore_all(&self, wanted: Vec<(String, Choice)>) -> Result<Vec<Undeleted>, AdminError> {
+        let work = wanted.into_iter().map(|(key, choice)| self.result_of(key, choice));
+        let results: Vec<_> = stream::iter(work).buffered(CONCURRENCY).collect().await;
+        results.into_iter().filter_map(Result::transpose).collect()
+    }
+
+    async fn result_of(&self, name: String, choice: Choice) -> Result<Option<Undeleted>, AdminError> {
+        let key: ObjectKey = name.clone().try_into().map_err(|_| invalid("key", &name, "1 to 1024 bytes"))?;
+        let seq = if let Choice::Retained(seq) = choice { Some(seq) } else { None };
+        let RestoreCheck { admin, bucket, .. } = self.check;
+
+        let query = HistoryQuery::Source { bucket: bucket.id, key: key.clone(), seq };
+        let outcome = match ask_shard(admin, bucket, self.check.point_of(&key), query).await? {
+            Some((HistoryResponse::Source(source), _)) => {
+                if source.object.is_none() && matches!(choice, Choice::BehindMarker { .. }) {
+                    return Ok(None);
+                }
+                self.restore(&key, choice, *source).await?
+            }
+            Some(_) => return Err(OperationError::UnexpectedResponse.into()),
+            None if self.started_ms.is_some() => {
+                Err("the leader of its shard is too old to continue a restore".to_owned())
+            }
+            None => self.write(&key, self.undelete(&key, seq)).await?,
+        };
+
+        let back = outcome.is_ok();
+        Ok(Some(Undeleted { key: name, back, outcome: outcome.unwrap_or_else(|reason| reason), ..Default::default() }))
+    }
+
+    async fn restore(&self, key: &ObjectKey, choice: Choice, source: UndeleteSource) -> Result<Outcome, AdminError> {
+        // Either the interrupted attempt has restored the key, or a client has written it, which counts as the later write.
+        if self.started_ms.is_some() && source.current_ms >= self.started_ms {
+            return Ok(if source.current_ms > Some(self.check.now_ms + LEAD_MAX_MS) {
+                Err("its object is dated in the future, so it is unknown whether it was restored".to_owned())
+            } else {
+                Ok("already written since the restore began".to_owned())
+            });
+        }
+        let Some(object) = source.object else { return Ok(Err(Refusal::NotKept.to_string())) };
+        if source.is_behind_marker && choice == (Choice::BehindMarker { is_in_history: false }) {
+            return Ok(Err(OLD_MARKER.to_owned()));
+        }
+
+        if let Some(reason) = self.check.expiry(key, object.summary.size, &object.detail.tags) {
+            return Ok(Err(reason));
+        }
+        let point = self.check.point_of(key);
+        let blobs = object.blobs().into_iter().map(|blob| (point, blob)).collect();
+        if !self.check.unreadable(blobs).await?.is_empty() {
+            return Ok(Err(UNREADABLE.to_owned()));
+        }
+
+        let write = if source.is_behind_marker {
+            copy_over_marker(self.check.bucket.id, key, object)
+        } else {
+            self.undelete(key, Some(object.summary.seq))
+        };
+        self.write(key, write).await
+    }
+
+    fn undelete(&self, key: &ObjectKey, seq: Option<Seq>) -> Write {
+        Write::Undelete(Undelete { bucket: self.check.bucket.id, key: key.clone(), seq, replace: self.replace })
+    }
+
+    async fn write(&self, key: &ObjectKey, write: Write) -> Result<Outcome, AdminError> {
+        match self.check.admin.cluster.write(self.check.bucket, key, &write).await {
+            Ok(WriteOutcome::Stored { seq, .. }) => Ok(Ok(seq.to_string())),
+            Ok(_) => Err(OperationError::UnexpectedResponse.into()),
+            Err(OperationError::Write(Refusal::InTheWay | Refusal::Condition(_))) => Ok(Err(IN_THE_WAY.to_owned())),
+            Err(OperationError::Write(refusal)) => Ok(Err(refusal.to_string())),
+            Err(error) => Err(error.into()),
+        }
+    }
+}
+
+/// Unlike the removal of the marker, a copy has a new age, so the rule that may have expired the object spares it.
+fn copy_over_marker(bucket: BucketId, key: &ObjectKey, Object { summary, detail }: Object) -> Write {
+    Write::Copy(CopyObject {
+        bucket,
+        key: key.clone(),
+        condition: WriteCondition { if_none_match: Some(ETags::Any), ..WriteCondition::default() },
+        from_bucket: bucket,
+        from_key: key.clone(),
+        from_version: Some(summary.version()),
+        from_seq: summary.seq,
+        owner: summary.owner,
+        attributes: Attributes {
+            headers: detail.headers,
+            metadata: detail.metadata,
+            tags: detail.tags,
+            storage_class: summary.storage_class,
+            lock: ObjectLock::default(),
+            seal: detail.seal,
+            acl: detail.acl,
+        },
+    })
+}
