@@ -1,6 +1,6 @@
 /** @file Delete and undo. Undo uses the cluster's undelete window, or removes delete markers. */
 
-import { call } from "./api.js";
+import { Failure, call, s3 } from "./api.js";
 import { list, remove } from "./s3.js";
 
 /** What is needed to undo a deletion.
@@ -10,6 +10,8 @@ import { list, remove } from "./s3.js";
 const AT_ONCE = 1000;
 /** Maximum size of the keys in one request to the admin API, which takes 64 KiB. */
 const KEY_BYTES = 60_000;
+/** Number of keys that are checked at the same time. */
+const CHECKED_AT_ONCE = 8;
 
 /** Divides keys into requests to the admin API.
  * @param {string[]} keys */
@@ -62,6 +64,21 @@ export async function erase(bucket, names, folders, versioned, moved = () => {})
   return { gone, kept, count: gone.markers.length + gone.keys.length };
 }
 
+/** The reason why a key is not back although its delete marker was removed, or an empty string.
+ * @param {string} bucket @param {string} key */
+async function stillGone(bucket, key) {
+  try {
+    const answer = await s3("HEAD", { bucket, key });
+    const expiry = /expiry-date="([^"]+)"/.exec(answer.header("x-amz-expiration") ?? "")?.[1] ?? "";
+    const now = Date.parse(answer.header("date") ?? "") || Date.now();
+    return Date.parse(expiry) <= now ? `A lifecycle rule expires ${key} again at once.` : "";
+  } catch (error) {
+    if (!(error instanceof Failure) || ![400, 403, 404].includes(error.status)) throw error;
+    // The others mean that this user lacks the permission or the customer's key to read it.
+    return error.status === 404 ? `${key} has another delete marker, has no version left, or has expired again.` : "";
+  }
+}
+
 /** Restores deleted objects. Returns the number restored and the errors of the others.
  * @param {Deleted} deleted */
 export async function undo({ bucket, keys, markers }) {
@@ -71,8 +88,16 @@ export async function undo({ bucket, keys, markers }) {
   for (let at = 0; at < markers.length; at += AT_ONCE) {
     const part = markers.slice(at, at + AT_ONCE);
     const { kept } = await remove(bucket, part);
-    back += part.length - kept.length;
     why.push(...kept.map(({ message }) => message));
+
+    const stayed = new Set(kept.map(({ key }) => key));
+    const uncovered = part.filter(({ key }) => !stayed.has(key));
+    while (uncovered.length) {
+      for (const reason of await Promise.all(uncovered.splice(0, CHECKED_AT_ONCE).map(({ key }) => stillGone(bucket, key)))) {
+        if (reason) why.push(reason);
+        else back += 1;
+      }
+    }
   }
   for (const batch of batches(keys)) {
     const answer = await call("POST", `v1/buckets/${encodeURIComponent(bucket)}/undelete`, { keys: batch });

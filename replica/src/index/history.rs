@@ -86,7 +86,13 @@ impl IndexReader {
     /// The setbacks of the clock, including one that no entry has recorded yet.
     pub fn setbacks(&self, bucket: BucketId, now_ms: u64) -> Result<Vec<ClockSetback>, IndexError> {
         let Some(history) = self.recording(bucket)? else { return Ok(Vec::new()) };
-        Ok(Setbacks::load(self.rows(), bucket)?.at(self.rows(), bucket, &history, now_ms)?.list)
+        let mut setbacks = Setbacks::load(self.rows(), bucket)?.at(self.rows(), bucket, &history, now_ms)?.list;
+
+        // In format 5 the setback may be old, so its start and the changes before it are unknown.
+        if self.format()? < HISTORY_DETAIL_FORMAT {
+            setbacks.iter_mut().for_each(|setback| setback.exact_ms = history.horizon_ms);
+        }
+        Ok(setbacks)
     }
 
     fn recording(&self, bucket: BucketId) -> Result<Option<HistoryState>, IndexError> {

@@ -78,18 +78,24 @@ impl Index {
         Mutation::Put(KeySpace::Records, local::purge_gap(self.group()), record::encode(&u64::MAX))
     }
 
-    /// The latest gap in this replica's notes. The index has no clock, so the first call after a gap dates its end.
-    pub fn purge_gap(&self, now_ms: u64) -> Result<Option<PurgeGap>, IndexError> {
-        let row = local::purge_gap(self.group());
-        let Some(value) = self.0.engine.get(KeySpace::Records, &row)? else { return Ok(None) };
-        let stored_ms: u64 = record::decode(&value).map_err(|_| IndexError::Corrupt { table: 0 })?;
-
-        let until_ms = stored_ms.min(now_ms);
-        if until_ms != stored_ms {
-            let dated = Mutation::Put(KeySpace::Records, row, record::encode(&until_ms));
+    /// Dates the end of a gap, which an installation cannot do because the index has no clock.
+    pub fn end_purge_gap(&self, now_ms: u64) -> Result<(), IndexError> {
+        if self.purge_gap_end()? == Some(u64::MAX) {
+            let dated = Mutation::Put(KeySpace::Records, local::purge_gap(self.group()), record::encode(&now_ms));
             self.0.engine.write(vec![dated], Durability::Buffered)?;
         }
-        Ok(Some(PurgeGap { until_ms, is_recent: self.is_in_window(until_ms, now_ms) }))
+        Ok(())
+    }
+
+    /// The latest gap in this replica's notes.
+    pub fn purge_gap(&self, now_ms: u64) -> Result<Option<PurgeGap>, IndexError> {
+        let until_ms = self.purge_gap_end()?.map(|end_ms| end_ms.min(now_ms));
+        Ok(until_ms.map(|until_ms| PurgeGap { until_ms, is_recent: self.is_in_window(until_ms, now_ms) }))
+    }
+
+    fn purge_gap_end(&self) -> Result<Option<u64>, IndexError> {
+        let value = self.0.engine.get(KeySpace::Records, &local::purge_gap(self.group()))?;
+        value.map(|value| record::decode(&value).map_err(|_| IndexError::Corrupt { table: 0 })).transpose()
     }
 
     /// The changes of the shard's rows. `rows` are those before the purge.

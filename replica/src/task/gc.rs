@@ -228,7 +228,7 @@ impl GarbageCollector {
             tracing::debug!(group = %group.id(), error, "failed to trim the history of a bucket; will retry");
             activity.failed_in(group.id(), error);
         }
-        if let Err(error) = group.index().purge_gap(self.custody.member.now_ms()) {
+        if let Err(error) = group.index().end_purge_gap(self.custody.member.now_ms()) {
             activity.failed_in(group.id(), error);
         }
         let purged = group.index().take_purge_count();

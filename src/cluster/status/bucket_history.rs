@@ -1,6 +1,6 @@
 //! The sizes of the buckets' histories, and the warning that they are about to fill the disks.
 
-use holdfast_wire::history::{HistoryUsage, HistoryWindow};
+use holdfast_wire::history::{CHANGE_BYTES, HistoryUsage, HistoryWindow};
 use indicatif::HumanBytes;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -11,8 +11,6 @@ use crate::text::timestamp;
 
 /// Histories are not named as a cause if they take less than this share of the disks.
 const NOTABLE_PERCENT: u128 = 2;
-/// The estimated size of the rows of one change. No quota counts them.
-const CHANGE_BYTES: u64 = 256;
 
 /// A bucket's history. The optional fields are null if a shard has not reported it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -35,7 +33,8 @@ impl HistoryStatus {
         let expected = |(usage, earliest_ms): (HistoryUsage, u64)| {
             // A single deletion in the first minutes says nothing about the rate of a day.
             let covered_ms = now_ms.saturating_sub(earliest_ms).max(window.day_ms).max(1);
-            let size = usage.bytes.saturating_add(usage.changes.saturating_mul(CHANGE_BYTES));
+            // The bytes do not include the changes of format 5.
+            let size = usage.bytes.max(usage.changes.saturating_mul(CHANGE_BYTES));
             let bytes = u128::from(size) * u128::from(window.ms()) / u128::from(covered_ms);
             u64::try_from(bytes).unwrap_or(u64::MAX).max(size)
         };

@@ -247,3 +247,19 @@ pub async fn add_to(status: &mut ClusterStatus, admin: &Admin, buckets: &[Bucket
     });
     status.add_histories(histories.collect());
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_salvage_leaves_a_gap_only_before_its_time() {
+        let mut totals = HistoryTotals::default();
+        totals.add(HistoryState { horizon_ms: 10, oldest_ms: Some(90), ..HistoryState::default() });
+        assert_eq!(totals.gap_at(20, &[]), None);
+
+        totals.add(HistoryState { horizon_ms: 0, oldest_ms: Some(50), ..HistoryState::default() });
+        assert!(totals.gap_at(49, &[]).is_some_and(|gap| gap.contains("salvage")));
+        assert_eq!(totals.gap_at(50, &[]), None);
+    }
+}

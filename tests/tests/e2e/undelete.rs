@@ -1,6 +1,8 @@
 //! Deleted or overwritten objects of any size in an unversioned bucket can be restored through any node, even after all
 //! processes were killed. The simulation and `replica/src/index` test their expiry.
 
+mod refusals;
+
 use std::time::Duration;
 
 use holdfast_tests::client::raw::{Call, expect, raw};

@@ -13,6 +13,7 @@ use holdfast_wire::object::{
 use holdfast_wire::placement::{GroupPlacement, HashRange, Placement, ShardMap};
 use holdfast_wire::remote::{Remote, RemoteSetting};
 use holdfast_wire::request::{Refusal, WriteOutcome};
+use holdfast_wire::trailing::OmittedField;
 use holdfast_wire::usage::QuotaShare;
 use proptest::prelude::*;
 
@@ -170,7 +171,16 @@ fn records_are_these_bytes() {
             encode_object(&object()),
             "0103ac0201000be8070165010401010153016f01017400000000000001016d016e010161016201017601010b010401017600020180010a00ac02010101ac02010101050000",
         ),
-        ("Key change", encode(&KeyChange { before: Some(seq), since_ms: 5 }), "010103ac0205"),
+        (
+            "Key change",
+            encode(&KeyChange { before: Some(seq), since_ms: 5, access: OmittedField(None) }),
+            "010103ac0205",
+        ),
+        (
+            "Key change of format 6",
+            encode(&KeyChange { before: None, since_ms: 5, access: OmittedField(Some(Default::default())) }),
+            "010005010000",
+        ),
         ("Last change", encode(&LastChange { time_ms: 5, restored: Some(seq) }), "01050103ac02"),
         ("Upload", encode(&upload), "01016b0905016f0000000000000000000000000000010200"),
         ("UploadPlace", encode(&UploadPosition { bucket: BucketId(1), key: key("k"), initiated_ms: 5 }), "0101016b05"),

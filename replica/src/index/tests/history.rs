@@ -1,15 +1,18 @@
 //! Histories and rewinds: what is recorded, what cannot destroy it, and what a rewind gives back.
 
+mod clock;
 mod model;
+mod quota;
 
 use holdfast_wire::bucket::BucketState;
 use holdfast_wire::configuration::{BucketChange, Versioning};
 use holdfast_wire::encryption::rewrap::{Rewrap, SealSwap};
 use holdfast_wire::encryption::{Encryption, Salt, SealedBy};
 use holdfast_wire::feed::ChangeKind;
+use holdfast_wire::format::HISTORY_DETAIL_FORMAT;
 use holdfast_wire::history::{
-    ActivityQuery, HistoryChange, HistoryQuery, HistoryResponse, HistoryUsage, HistoryWindow, PlannedStep,
-    RETAINED_BYTES_MIN, Rewind, RewindQuery,
+    ActivityQuery, HistoryChange, HistoryResponse, HistoryUsage, HistoryWindow, PlannedStep, RETAINED_BYTES_MIN,
+    Rewind, RewindQuery,
 };
 use holdfast_wire::lifecycle::{Expiration, Lifecycle, Noncurrent, Rule};
 use holdfast_wire::lock::{BucketLock, DefaultRetention, LockMode, Period};
@@ -26,10 +29,14 @@ const WINDOW: HistoryWindow = HistoryWindow { days: 10, day_ms: 1000 };
 const START_MS: u64 = 100_000;
 
 /// All pages of a plan, or the response that took their place.
-pub fn plan(index: &Index, mut query: RewindQuery) -> Result<Vec<PlannedStep>, HistoryResponse> {
+pub fn plan(index: &Index, query: RewindQuery) -> Result<Vec<PlannedStep>, HistoryResponse> {
+    plan_at(index, query, u64::MAX)
+}
+
+fn plan_at(index: &Index, mut query: RewindQuery, now_ms: u64) -> Result<Vec<PlannedStep>, HistoryResponse> {
     let mut steps = Vec::new();
     loop {
-        let page = match index.reader().query_history(&HistoryQuery::Plan(query.clone())).unwrap() {
+        let page = match index.reader().plan_rewind(&query, now_ms).unwrap() {
             HistoryResponse::Plan(page) => page,
             other => return Err(other),
         };
@@ -75,6 +82,10 @@ impl Shard {
         shard
     }
 
+    fn finalize(&mut self) {
+        self.apply_now(Command::Finalize { format: HISTORY_DETAIL_FORMAT });
+    }
+
     /// Applies a command without letting time pass, and checks that the counters still match the rows.
     fn apply_now(&mut self, command: Command) -> CommandOutcome {
         let outcome = self.log.apply(&self.index, self.now_ms, command);
@@ -110,8 +121,7 @@ impl Shard {
     }
 
     fn usage(&self) -> Option<HistoryUsage> {
-        let response = self.index.reader().query_history(&HistoryQuery::States(vec![BUCKET])).unwrap();
-        let HistoryResponse::States(states) = response else { panic!("{response:?}") };
+        let states = self.index.reader().history_states(&[BUCKET]).unwrap();
         states.first().map(|(_, history)| history.usage)
     }
 }
@@ -382,7 +392,7 @@ fn a_plan_reads_only_later_changes_and_follows_its_filters() {
         shard.apply(put(name, inline("2")));
     }
 
-    let first_page = shard.index.reader().query_history(&HistoryQuery::Plan(to(before_ms))).unwrap();
+    let first_page = shard.index.reader().plan_rewind(&to(before_ms), shard.now_ms).unwrap();
     assert!(matches!(first_page, HistoryResponse::Plan(page) if page.steps.len() == 2 && page.next.is_none()));
     let keys = |query| Vec::from_iter(plan(&shard.index, query).unwrap().into_iter().map(|planned| planned.step.key));
     assert_eq!(keys(RewindQuery { keep_new: true, ..to(before_ms) }), [key("old/3")]);
@@ -399,12 +409,30 @@ fn activity_counts_an_overwrite_as_one_write() {
     shard.apply(delete(&["a", "b", "absent"]));
 
     let counts = |slot_ms, slots| {
-        let query = HistoryQuery::Activity(ActivityQuery { bucket: BUCKET, from_ms: START_MS, slot_ms, slots });
-        let HistoryResponse::Activity(counts) = shard.index.reader().query_history(&query).unwrap() else {
+        let query = ActivityQuery { bucket: BUCKET, from_ms: START_MS, slot_ms, slots };
+        let HistoryResponse::Activity(counts) = shard.index.reader().history_activity(&query).unwrap() else {
             panic!("it is off")
         };
         Vec::from_iter(counts.into_iter().map(|counts| (counts.writes, counts.deletes)))
     };
     assert_eq!(counts(1000, 4), [(3, 0), (0, 0), (0, 2), (0, 0)]);
     assert_eq!(counts(60_000, 1), [(3, 2)]);
+}
+
+#[test]
+fn a_shard_that_replaces_a_lost_one_dates_the_loss_until_it_leaves_the_window() {
+    let mut lost = Shard::new(Versioning::Off);
+    lost.index = shard(Arc::new(MemoryEngine::new()));
+    lost.index.begin_empty(lost.log.position(), &[], &[Arc::new(lost.home.clone())], START_MS).unwrap();
+    lost.finalize();
+    let loss = |shard: &Shard| {
+        let (_, history) = shard.index.reader().history_states(&[BUCKET]).unwrap()[0];
+        history.replaces_lost_shard().then_some(history.oldest_ms)
+    };
+
+    lost.apply(put("a", inline("1")));
+    assert_eq!(loss(&lost), Some(Some(START_MS)));
+    lost.now_ms = START_MS + WINDOW.ms();
+    lost.trim();
+    assert_eq!(loss(&lost), None);
 }

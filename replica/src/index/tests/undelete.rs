@@ -252,6 +252,17 @@ fn a_purge_is_noted_for_two_windows_and_survives_a_restart() {
 }
 
 #[test]
+fn an_overwritten_object_that_has_expired_is_noted() {
+    let (index, mut log) = begun();
+    index.set_undelete_window(WINDOW);
+    log.apply(&index, 2, put("a", inline("good")));
+    log.apply(&index, 3, put("a", inline("bad")));
+    log.apply(&index, 1200, forget());
+
+    assert!(matches!(purged(&index, "", 1300)[..], [PurgedKeys { covered: true, expired: true, .. }]));
+}
+
+#[test]
 fn many_purged_keys_become_ranges_that_cover_them_and_spare_other_directories() {
     let (index, mut log) = begun();
     index.set_undelete_window(WINDOW);

@@ -36,6 +36,7 @@ enum Step {
     Rename(String, String),
     Undelete(String),
     Versioning(Versioning),
+    Finalize,
     /// Lets this many milliseconds pass, and purges what is due.
     Wait(u64),
     /// Rewinds to one of the earlier states.
@@ -51,6 +52,7 @@ fn steps() -> impl Strategy<Value = Vec<(Step, bool)>> {
         2 => (name(), name()).prop_map(|(from, to)| Step::Rename(from, to)),
         2 => name().prop_map(Step::Undelete),
         1 => prop_oneof![Just(Versioning::Enabled), Just(Versioning::Suspended)].prop_map(Step::Versioning),
+        2 => Just(Step::Finalize),
         2 => (0..6000u64).prop_map(Step::Wait),
         3 => (0..100usize).prop_map(Step::Rewind),
     ];
@@ -84,7 +86,7 @@ fn command(shard: &Shard, step: &Step) -> Command {
             from_condition: Default::default(),
         })),
         Step::Undelete(name) => undelete(name, None, true),
-        Step::Versioning(_) | Step::Wait(_) | Step::Rewind(_) => forget(),
+        Step::Versioning(_) | Step::Finalize | Step::Wait(_) | Step::Rewind(_) => forget(),
     }
 }
 
@@ -97,6 +99,7 @@ fn follow(steps: &[(Step, bool)]) -> (Shard, BTreeMap<u64, State>) {
         shard.apply_now(command(&shard, step));
         match step {
             Step::Versioning(versioning) => drop(shard.install(|home| home.configuration.versioning = *versioning)),
+            Step::Finalize => shard.finalize(),
             Step::Wait(ms) => {
                 shard.now_ms += ms;
                 shard.trim();
