@@ -14,7 +14,8 @@ use http::Method;
 use serde_json::json;
 
 use super::{LARGE, Test};
-use crate::remote::{done, must, refused, single};
+use crate::events::single;
+use crate::remote::{done, must, refused};
 use crate::replication::{create_versioned, delete, get, put, reads};
 
 const BUCKET: &str = "bkt";
