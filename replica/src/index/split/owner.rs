@@ -62,6 +62,7 @@ impl Placements {
             | Table::Reindex
             | Table::ExpirySwitch
             | Table::Resumptions
+            | Table::Setbacks
             | Table::SiteTerm
             | Table::FinishedAt
             | Table::Bodies => Ok(RowOwner::Both),
