@@ -97,3 +97,8 @@ pub const TENANT_FORMAT: u8 = 5;
 pub const SITE_CHANGES_FORMAT: u8 = 5;
 /// A gateway that is not a voter sends the fragments of an upload itself, and uploads of any length are sent as fragments.
 pub const GATEWAY_FRAGMENTS_FORMAT: u8 = 5;
+
+/// A shard keeps a [timeline](crate::replication::TimelinePosition), and the root group the other site's positions.
+pub const TIMELINE_FORMAT: u8 = 6;
+/// The [holds](crate::site::SiteLink::held) of a site outlast a forced promotion.
+pub const LASTING_HOLDS_FORMAT: u8 = 6;

@@ -135,7 +135,11 @@ fn merge_pages(earlier: ShardReports, later: ShardReports) -> ShardReports {
 }
 
 /// Calls a node without counting the call as load, because most of these requests only wait.
-async fn call(link: &Arc<NodeLink>, request: FeedRequest, within: Duration) -> Result<FeedResponse, CallError> {
+pub(super) async fn call(
+    link: &Arc<NodeLink>,
+    request: FeedRequest,
+    within: Duration,
+) -> Result<FeedResponse, CallError> {
     let (answer, _) = link.call(Request::Feed(request), Body::empty());
     match tokio::time::timeout(within, answer).await {
         Ok(Ok((Response::Feed(response), _))) => Ok(*response),

@@ -33,6 +33,7 @@ mod retry;
 mod scatter;
 mod seals;
 mod site;
+mod timeline;
 mod upload;
 mod write;
 
@@ -46,7 +47,7 @@ use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::ClusterView;
 use holdfast_wire::id::{ClusterId, ObjectKey, Seq};
 use holdfast_wire::object::Object;
-use holdfast_wire::replication::VersionDelivery;
+use holdfast_wire::replication::{TimelinePosition, VersionDelivery};
 use holdfast_wire::request::{NotRead, Refusal, RootRefusal, WriteOutcome};
 use holdfast_wire::seam::Seams;
 use tokio::time::Instant;
@@ -110,6 +111,8 @@ pub struct WriteResult {
     pub ack: AckMode,
     /// The write repeated an earlier one, so the caller has to reclaim the blob that it has uploaded.
     pub unused_blob: bool,
+    /// For a step of replication, a position of the shard that includes it.
+    pub position: Option<Box<TimelinePosition>>,
 }
 
 /// An object being read.

@@ -9,7 +9,7 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::{BucketId, ObjectKey, Seq, VersionId};
 use holdfast_wire::replication::{
     DatedRecords, KeyView, ListRecords, ProgressSelection, RecordPage, ReplicaContent, ReplicaStep, ReplicaVersion,
-    ReplicaWrite, ReplicationBacklog, ReplicationChange, ReplicationLink, ReplicationProgress,
+    ReplicaWrite, ReplicationBacklog, ReplicationChange, ReplicationLink, ReplicationProgress, TimelinePosition,
 };
 use holdfast_wire::request::{Read, Response, RootRequest, TrailingField, Write, WriteOutcome};
 use holdfast_wire::usage::Usage;
@@ -135,18 +135,19 @@ impl Router {
     }
 
     /// Applies a step to a standby. `by` is the deadline that the [upload](Self::upload) of its blob has set, if any.
+    /// Returns a position that includes the step, if the shard has a timeline.
     pub async fn replicate(
         &self,
         bucket: &Bucket,
         mut write: ReplicaWrite,
         mut by: Option<Instant>,
-    ) -> Result<(), RouteError> {
+    ) -> Result<Option<TimelinePosition>, RouteError> {
         loop {
             let (request, deadline) = (Box::new(write.clone()), by.take().unwrap_or_else(|| self.core.deadline()));
             let written =
-                self.write_by(deadline, bucket, &write.key, RequestModes::default(), Write::Replicate(request));
-            if matches!(written.await?.outcome, WriteOutcome::Stored { .. }) {
-                return Ok(());
+                self.write_by(deadline, bucket, &write.key, RequestModes::default(), Write::Replicate(request)).await?;
+            if matches!(written.outcome, WriteOutcome::Stored { .. }) {
+                return Ok(written.position.map(|position| *position));
             }
             // The version is stored, but there were too many newer ones to remove at once.
             if let ReplicaStep::Newest(Some(ReplicaVersion { content, damaged, .. })) = &mut write.step {

@@ -9,6 +9,7 @@ use holdfast_wire::feed::Actor;
 use holdfast_wire::id::{BucketId, GroupId, ObjectKey, RequestId};
 use holdfast_wire::object::NewBody;
 use holdfast_wire::placement;
+use holdfast_wire::replication::TimelinePosition;
 use holdfast_wire::request::{ObjectPin, Refusal, Request, Response, TrailingField, Write, WriteOutcome, WriteRequest};
 use tokio::time::Instant;
 
@@ -37,6 +38,7 @@ pub(super) struct RequestOutcome {
     /// Whether an earlier attempt with this id had an unknown outcome.
     pub repeated: bool,
     unused_blob: bool,
+    position: Option<Box<TimelinePosition>>,
 }
 
 impl RouterCore {
@@ -56,9 +58,14 @@ impl RouterCore {
                 Request::Write(WriteRequest { group, request, ack, deadline_ms, write: write.clone(), actor, pin })
             };
             let LeaderResponse { group, response, repeated } = self.lead(lead, &build).await?;
+            let mut position = None;
             let (mut outcome, ack, unused_blob, is_older) = match response {
                 Response::Written { outcome, ack } => (outcome, ack, false, request.is_of_client()),
                 Response::WrittenOnce { outcome, ack, unused_blob } => (outcome, ack, unused_blob, false),
+                Response::Replicated { outcome, ack, position: end } => {
+                    position = Some(end);
+                    (outcome, ack, false, false)
+                }
                 other => return Err(self.unexpected_response(&other)),
             };
             for refusal in outcome.refusals_mut() {
@@ -69,7 +76,7 @@ impl RouterCore {
             }
             // An older leader would return this refusal for every retry of the client.
             if !(is_older && outcome.is_temporary() && shard(&self.view()) == Some(group)) {
-                return Ok(RequestOutcome { outcome, ack, group, repeated, unused_blob });
+                return Ok(RequestOutcome { outcome, ack, group, repeated, unused_blob, position });
             }
             if repeated {
                 return Err(self.unknown("an older leader refused the write after an unanswered attempt"));
@@ -146,7 +153,14 @@ impl RouterCore {
                     newer = Some(found);
                 }
                 WriteOutcome::Refused(refusal) => return Err(RouteError::Refused(refusal)),
-                outcome => return Ok(WriteResult { outcome, ack: done.ack, unused_blob: done.unused_blob }),
+                outcome => {
+                    return Ok(WriteResult {
+                        outcome,
+                        ack: done.ack,
+                        unused_blob: done.unused_blob,
+                        position: done.position,
+                    });
+                }
             }
         }
     }

@@ -1,8 +1,8 @@
-//! Changes the link or the progress of a bucket's replication.
+//! Changes the link or the progress of a bucket's replication, and keeps the positions of its partner.
 
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BucketId, GroupId, RequestId};
-use holdfast_wire::replication::{ReplicationChange, ReplicationRefusal, SiteRole};
+use holdfast_wire::replication::{PairScope, ReplicationChange, ReplicationRefusal, SiteRole, WitnessChange};
 use holdfast_wire::request::{Response, RootRefusal};
 use tokio::time::Instant;
 
@@ -53,4 +53,17 @@ pub async fn change(
         install_everywhere(coordinator, bucket, deadline).await?;
     }
     respond(coordinator, outcome)
+}
+
+pub async fn witnessed(coordinator: &Coordinator, scope: PairScope, deadline: Instant) -> Result<Response, CallError> {
+    let witnessed = fresh(coordinator, deadline).await?.index().witnessed(scope).map_err(CallError::unavailable)?;
+    Ok(Response::Witnessed(witnessed.map(Box::new)))
+}
+
+pub async fn witness(
+    coordinator: &Coordinator,
+    change: WitnessChange,
+    deadline: Instant,
+) -> Result<Response, CallError> {
+    respond(coordinator, propose(&coordinator.member, None, RootCommand::Witness(change), deadline).await?)
 }

@@ -42,6 +42,7 @@ fn dispatch(
         RootRequest::Remotes { known } => reads::remotes(coordinator, known, deadline).boxed(),
         RootRequest::Migrations(bucket) => reads::migrations(coordinator, bucket, deadline).boxed(),
         RootRequest::Replications(selection) => reads::replications(coordinator, selection, deadline).boxed(),
+        RootRequest::Witnessed(scope) => replication::witnessed(coordinator, scope, deadline).boxed(),
         RootRequest::Erasure => reads::erasure(coordinator, deadline).boxed(),
 
         RootRequest::CreateBucket { request, name, owner, placement, tags, lock, documents } => {
@@ -80,6 +81,7 @@ fn dispatch(
         RootRequest::ChangeReplication { request, bucket, change } => {
             replication::change(coordinator, request, bucket, change, deadline).boxed()
         }
+        RootRequest::Witness(change) => replication::witness(coordinator, change, deadline).boxed(),
         RootRequest::ChangeSite { request, change } => site::change(coordinator, request, change, deadline).boxed(),
 
         RootRequest::Join { request, node, .. } => join::admit(coordinator, request, node, deadline).boxed(),

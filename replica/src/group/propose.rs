@@ -105,9 +105,9 @@ impl RaftGroup {
 
     /// Lets [`Command::Resume`] precede the first command of each leadership, and any command whose time is before that
     /// of the last resumption. The log's order makes waiting unnecessary. Returns the leadership in which the next
-    /// command must be proposed, if the shard has feeds, and the command's time.
+    /// command must be proposed, if the shard has feeds or a timeline, and the command's time.
     async fn propose_resumption(&self) -> Result<(Option<LeaderId>, u64), CallError> {
-        if !self.index.has_feeds() {
+        if !self.index.has_feeds() && self.index.timeline_end().is_none() {
             return Ok((None, self.clock.unix_millis()));
         }
         let mut resumed = self.resumed.lock().await;

@@ -24,7 +24,7 @@ use holdfast_wire::migration::MigrationChange;
 use holdfast_wire::object::NewBody;
 use holdfast_wire::placement::{HashRange, Placement};
 use holdfast_wire::remote::Remote;
-use holdfast_wire::replication::ReplicationChange;
+use holdfast_wire::replication::{ReplicationChange, WitnessChange};
 use holdfast_wire::request::{ObjectPin, RootRefusal, Write, WriteOutcome};
 use holdfast_wire::site::{SiteChange, SiteTerm};
 use holdfast_wire::split::Split;
@@ -395,6 +395,8 @@ pub enum RootCommand {
     ChangeSite(SiteChange),
     /// Like [`ChangeIdentities`](Self::ChangeIdentities). It also moves identities that have outgrown one record to rows.
     EditIdentities { expect: u64, edits: Vec<IdentityEdit> },
+    /// Changes the positions that the shards of other sites are known to have had.
+    Witness(WitnessChange),
 }
 
 /// Counts of what lifecycle rules have expired.

@@ -9,9 +9,9 @@ use holdfast_wire::configuration::{BucketChange, Document};
 use holdfast_wire::encryption::format::is_kms_default;
 use holdfast_wire::feed::{FeedChange, FeedSettings};
 use holdfast_wire::format::{
-    EARLY_SPLIT_FORMAT, EXTENDED_FEED_FORMAT, HISTORY_FORMAT, IDENTITY_ROWS_FORMAT, KMS_FORMAT, LIFECYCLE_TURNS_FORMAT,
-    LOCKED_MOVE_FORMAT, OWNER_FORMAT, PIN_FORMAT, REWIND_FORMAT, SITE_CHANGES_FORMAT, SITE_FORMAT,
-    STATED_DEFAULTS_FORMAT, VOTER_BATCH_FORMAT,
+    EARLY_SPLIT_FORMAT, EXTENDED_FEED_FORMAT, HISTORY_FORMAT, IDENTITY_ROWS_FORMAT, KMS_FORMAT, LASTING_HOLDS_FORMAT,
+    LIFECYCLE_TURNS_FORMAT, LOCKED_MOVE_FORMAT, OWNER_FORMAT, PIN_FORMAT, REWIND_FORMAT, SITE_CHANGES_FORMAT,
+    SITE_FORMAT, STATED_DEFAULTS_FORMAT, TIMELINE_FORMAT, VOTER_BATCH_FORMAT,
 };
 use holdfast_wire::identity::{IdentityChange, IdentityEdit};
 use holdfast_wire::placement::Placement;
@@ -117,6 +117,7 @@ fn of_root(command: &RootCommand) -> u8 {
         RootCommand::SetErasure { .. } | RootCommand::SetReplicas { .. } | RootCommand::RaiseKmsFormat => 3,
         RootCommand::SetVotersOfGroups { .. } => VOTER_BATCH_FORMAT,
         RootCommand::ChangeSite(change) => of_site_change(change),
+        RootCommand::Witness(_) => TIMELINE_FORMAT,
         RootCommand::ChangeIdentities { changes, .. } => of_identities(changes),
         RootCommand::EditIdentities { edits, .. } => {
             edits.iter().map(IdentityEdit::format).fold(IDENTITY_ROWS_FORMAT, u8::max)
@@ -162,6 +163,7 @@ fn of_site_change(change: &SiteChange) -> u8 {
         | SiteChange::Vouch { .. }
         | SiteChange::HearReport { .. }
         | SiteChange::ConfirmReport { .. } => SITE_CHANGES_FORMAT,
+        SiteChange::EndHolds(_) => LASTING_HOLDS_FORMAT,
     }
 }
 

@@ -47,6 +47,7 @@ mod site;
 mod snapshot;
 mod split;
 mod tally;
+mod timeline;
 mod totals;
 pub mod transplant;
 mod versions;

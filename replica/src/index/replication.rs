@@ -49,11 +49,16 @@ impl IndexReader {
             (VersionId::Null, found) => found.as_ref().map(|found| found.summary.seq),
         });
         let previous = position.map_or(Ok(None), |seq| versions::before(rows, bucket, bytes, seq))?;
+
+        // After a rollback, the blank entries of elections must not make an old state pass for a later one.
+        let end = self.timeline_end()?;
+        let index = end.map_or_else(|| self.applied(), |end| Ok(end.run.last))?;
         Ok(KeyView {
-            as_of: ReadPoint { era, index: self.applied()? },
+            as_of: ReadPoint { era, index },
             newest,
             named,
             previous: TrailingField(previous),
+            position: TrailingField(end),
         })
     }
 

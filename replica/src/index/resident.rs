@@ -10,7 +10,7 @@ use holdfast_wire::history::HistoryState;
 use holdfast_wire::id::{BucketId, BucketName};
 use holdfast_wire::identity::Identities;
 use holdfast_wire::remote::Remotes;
-use holdfast_wire::replication::ReplicationProgress;
+use holdfast_wire::replication::{LeaderRun, ReplicationProgress};
 use holdfast_wire::site::{SiteLink, SiteProgress};
 use holdfast_wire::split::Split;
 
@@ -66,6 +66,8 @@ pub struct Resident {
     pub site: Option<Arc<SiteLink>>,
     pub site_progress: Arc<SiteProgress>,
     pub term: TermRecord,
+    /// The end of the timeline. `None` until a paired bucket changes in a shard with format 6.
+    pub run: Option<LeaderRun>,
     /// Empty in shards.
     pub members: MemberIndex,
     /// Empty in shards.
@@ -101,6 +103,7 @@ pub struct ResidentChanges {
     pub site: Option<Option<Arc<SiteLink>>>,
     pub site_progress: Option<Arc<SiteProgress>>,
     pub term: Option<TermRecord>,
+    pub run: Option<LeaderRun>,
     /// The changed progress of replicated buckets; `None` removes it.
     pub replications: BTreeMap<BucketId, Option<ProgressKeys>>,
 }
@@ -123,6 +126,7 @@ impl Resident {
             site: Some(rows.record(&key::table(Table::Site))?.map(Arc::new)),
             site_progress: rows.record(&key::table(Table::SiteProgress))?.map(Arc::new),
             term: rows.record(&key::table(Table::SiteTerm))?,
+            run: rows.record(&key::table(Table::Timeline))?,
             ..ResidentChanges::default()
         };
         for row in rows.under(&key::table(Table::Buckets)) {
@@ -247,6 +251,7 @@ impl Resident {
             self.site = site;
         }
         self.term = changes.term.unwrap_or(self.term);
+        self.run = changes.run.or(self.run);
         if let Some(progress) = changes.site_progress {
             self.site_progress = progress;
         }

@@ -8,6 +8,7 @@ use holdfast_wire::bucket::AckMode;
 use holdfast_wire::error::CallError;
 use holdfast_wire::feed::{Assignment, FeedRequest, FeedResponse, GapCause, Progress, Pull, ReaderRef, SenderId};
 use holdfast_wire::id::{BucketId, GroupId};
+use holdfast_wire::placement::HashRange;
 use tokio::time::{Instant, timeout_at};
 
 use super::read::moved;
@@ -66,6 +67,11 @@ pub async fn handle(handler: &Handler, request: FeedRequest) -> Result<FeedRespo
         FeedRequest::History { group, bucket } => {
             let history = confirmed(handler, group).await?.index().reader().history(bucket);
             Ok(history.map_err(CallError::unavailable)?.map_or(FeedResponse::NoFeed, FeedResponse::History))
+        }
+        FeedRequest::FindLost { group, positions } => {
+            let view = confirmed(handler, group).await?.index().reader();
+            let positions = view.lost_positions(&positions).map_err(CallError::unavailable)?;
+            Ok(FeedResponse::Lost { range: view.range().unwrap_or(HashRange::ALL), positions })
         }
         FeedRequest::Status { group, bucket } => {
             feeds.status(&*confirmed(handler, group).await?, bucket).map(FeedResponse::Status)

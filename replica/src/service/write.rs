@@ -80,6 +80,7 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
     }
     let request = (!PlantedBug::AppliedTwice.is_planted()).then_some(id);
     let body_len = write.new_body().map_or(0, NewBody::len);
+    let is_replicated = matches!(write, Write::Replicate(_));
     let (mut outcome, ack) = propose(handler, &group, &bucket, request, (write, actor, pin), ack, deadline).await?;
     group.count_written(body_len);
     if feed.is_some() {
@@ -91,6 +92,9 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
         outcome = WriteOutcome::Refused(Refusal::QuotaExceeded);
     }
     name_split(&group, &mut outcome);
+    if is_replicated && let Some(position) = group.index().timeline_end() {
+        return Ok(Response::Replicated { outcome, ack, position: Box::new(position) });
+    }
     Ok(match id.is_of_client() {
         true => Response::WrittenOnce { outcome, ack, unused_blob: false },
         false => Response::Written { outcome, ack },

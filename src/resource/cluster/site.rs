@@ -36,6 +36,7 @@ pub fn text(site: &SiteView) -> String {
     let aside = |text: Option<String>| text.map(|text| format!(" ({text})")).unwrap_or_default();
     let (paired, excluded, unpaired) = (site.paired_buckets, site.excluded_buckets.len(), site.unpaired_buckets.len());
     let oldest = aside(site.oldest_bucket.as_ref().map(|name| format!("bucket {name}")));
+    let remedy = aside((site.role == SiteState::Primary).then(|| "until `holdfast site release BUCKET`".to_owned()));
     let lines = [
         ("site role", Some(format!("{} (era {})", site.role, site.era))),
         ("other site", Some(format!("{}{}", site.partner, aside(site.partner_role.map(|role| role.to_string()))))),
@@ -44,6 +45,7 @@ pub fn text(site: &SiteView) -> String {
         ("last contact", Some(site.last_contact.clone().unwrap_or_else(|| "never".to_owned()))),
         ("buckets", of_paired(format!("{paired} paired, {excluded} excluded, {unpaired} unpaired"))),
         ("incomplete", list(&site.incomplete_buckets)),
+        ("held", list(&site.held_buckets).map(|names| names + &remedy)),
         ("exclude", patterns(&site.exclude)),
         ("local", patterns(&site.local)),
         ("skipped keys", list(&site.skipped_keys)),

@@ -6,6 +6,7 @@ mod demotion;
 pub mod pairing;
 pub mod partner;
 mod promotion;
+mod release;
 pub mod routes;
 mod scope;
 

@@ -26,9 +26,12 @@ pub struct SiteFacts {
     pub oldest_bucket: Option<String>,
     /// The buckets that may lack writes of any age.
     pub incomplete_buckets: Vec<String>,
-    /// The buckets whose access rules are newer than their objects, so that a forced promotion may expose deleted ones.
+    /// The buckets whose access rules are newer than their objects, so that they may have deleted ones.
     #[serde(default)]
     pub held_buckets: Vec<String>,
+    /// Whether they stay private after a forced promotion, until `site release`. That needs data format 6.
+    #[serde(default)]
+    pub keeps_holds: bool,
     pub last_contact: Option<String>,
     /// The role of the other site, if it has responded.
     pub partner_role: Option<String>,
@@ -68,6 +71,7 @@ impl SiteFacts {
             oldest_bucket: facts.oldest_bucket.as_ref().map(ToString::to_string),
             incomplete_buckets: facts.incomplete.iter().map(ToString::to_string).collect(),
             held_buckets: facts.held.iter().map(ToString::to_string).collect(),
+            keeps_holds: facts.keeps_holds,
             last_contact: facts.contact_ms.map(timestamp::format),
             partner_role: facts.partner.as_ref().ok().map(ToString::to_string),
             partner_error: facts.partner.clone().err(),
@@ -87,18 +91,29 @@ impl SiteFacts {
         if !self.incomplete_buckets.is_empty() {
             all.push(format!("These buckets may lack writes of any age: {}.", abridged(&self.incomplete_buckets)));
         }
-        if !self.held_buckets.is_empty() {
-            all.push(format!(
-                "These buckets may still have objects that were deleted before their access rules changed, and a \
-                 promotion makes those readable under the new rules: {}.",
-                abridged(&self.held_buckets)
-            ));
-        }
+        all.extend(self.holds_sentence());
         all.push(match (&self.partner_role, &self.partner_error) {
             (Some(role), _) => format!("The other site responds, and its role is {role}."),
             (None, why) => format!("The other site's role is unknown: {}.", why.as_deref().unwrap_or("no response")),
         });
         all
+    }
+
+    /// What a forced promotion means for the held buckets, if there are any.
+    pub fn holds_sentence(&self) -> Option<String> {
+        if self.held_buckets.is_empty() {
+            return None;
+        }
+
+        let effect = if self.keeps_holds {
+            "only the root key can read them until you run `holdfast site release BUCKET`"
+        } else {
+            "a promotion makes those readable under the new rules"
+        };
+        Some(format!(
+            "These buckets may still have objects that were deleted before their access rules changed, and {effect}: {}.",
+            abridged(&self.held_buckets)
+        ))
     }
 }
 

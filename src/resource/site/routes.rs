@@ -4,6 +4,7 @@ use http::Method;
 
 use super::check::{self, SiteCheckRequest};
 use super::pairing::{self, AcceptSiteRequest, StartSiteRequest, StopSiteRequest};
+use super::release::{self, ReleaseRequest};
 use super::scope::{self, ScopeEdit, ScopeRequest};
 use super::{demotion, promotion};
 use crate::admin::route::{Route, RouteSpec};
@@ -60,6 +61,9 @@ pub fn routes() -> Vec<Route> {
         post("/v1/site/promote", "site promote", "Make this site the primary")
             .body::<PromoteRequest>()
             .json(|admin, request| async move { promotion::promote(&admin, &request.body()?).await }),
+        post("/v1/site/release", "site release", "Open buckets that are held after a forced promotion")
+            .body::<ReleaseRequest>()
+            .empty(|admin, request| async move { release::release(&admin, &request.body()?).await }),
         post("/v1/site/stop", "site stop", "End the pair at this site, and drop the backlog of all its buckets")
             .body::<StopSiteRequest>()
             .empty(|admin, request| async move { pairing::stop(&admin, &request.body()?).await }),

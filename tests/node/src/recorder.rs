@@ -45,6 +45,7 @@ impl RecordedRequests {
                 | RootRequest::Remotes { .. }
                 | RootRequest::Migrations(_)
                 | RootRequest::Replications(_)
+                | RootRequest::Witnessed(_)
                 | RootRequest::SiteSettings { .. }
                 | RootRequest::ReadSite { .. }
                 | RootRequest::Erasure => {}

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::{Change, ChangeId, FeedSelection, Gap, ShardFeeds};
 use crate::id::{BucketId, BucketName, GroupId, ObjectKey};
 use crate::placement::HashRange;
-use crate::replication::ShardHistory;
+use crate::replication::{ShardHistory, TimelinePosition};
 use crate::trailing::TrailingField;
 
 /// How long a lease lasts without being renewed.
@@ -96,6 +96,8 @@ pub enum FeedRequest {
     History { group: GroupId, bucket: BucketId },
     /// Like `Status`, for some feeds. Requires format 5.
     Select { group: GroupId, selection: FeedSelection },
+    /// Looks for positions in the shard's timeline. Requires format 6.
+    FindLost { group: GroupId, positions: Vec<TimelinePosition> },
 }
 
 impl FeedRequest {
@@ -106,7 +108,7 @@ impl FeedRequest {
             Self::Pull { pull, .. } => pull.wait_ms,
             Self::Parked { .. } | Self::Advance { .. } | Self::Release { .. } => 0,
             Self::RetryParked { .. } | Self::DropParked { .. } | Self::Status { .. } | Self::History { .. } => 0,
-            Self::Select { .. } => 0,
+            Self::Select { .. } | Self::FindLost { .. } => 0,
         };
         Duration::from_millis(ms.into()).min(WAIT_MAX)
     }
@@ -185,6 +187,8 @@ pub enum FeedResponse {
     Expired,
     /// To `History`.
     History(ShardHistory),
+    /// To `FindLost`: the shard's range, and the positions that meet it and are not in its timeline.
+    Lost { range: HashRange, positions: Vec<TimelinePosition> },
 }
 
 /// A reader that has been leased to a sender.

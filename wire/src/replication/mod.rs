@@ -23,6 +23,7 @@ mod progress;
 mod read;
 mod site;
 mod stamp;
+mod timeline;
 mod write;
 
 pub use self::backlog::{ReplicationBacklog, ShardPosition};
@@ -35,6 +36,9 @@ pub use self::progress::{PASS_INTERVAL_MS, PassCause, ProgressSelection, Replica
 pub use self::read::{DeliveryState, KeyView, ListRecords, ListedRecord, RecordPage, VersionDelivery};
 pub use self::site::{SharedSettings, SiteAnnouncement, SiteReport};
 pub use self::stamp::AnnouncementStamp;
+pub use self::timeline::{
+    LeaderRun, PairScope, Pairing, RunId, TimelinePosition, TimelineVerdict, WitnessChange, WitnessedPositions,
+};
 pub use self::write::{
     Difference, KeyDifferences, READ_AGE_MAX_MS, ReadPoint, ReplicaContent, ReplicaRefusal, ReplicaStep,
     ReplicaVersion, ReplicaWrite,

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::ReadPoint;
+use super::{ReadPoint, TimelinePosition};
 use crate::encryption::{KmsMaster, SealedBy};
 use crate::id::{BucketId, ObjectKey, Seq, VersionId};
 use crate::lock::ObjectLock;
@@ -19,6 +19,8 @@ pub struct KeyView {
     pub named: Vec<(VersionId, Option<Object>)>,
     /// In a paired bucket, the version that precedes the first requested one, or preceded it if that is gone.
     pub previous: TrailingField<Object>,
+    /// Set once the shard has a timeline.
+    pub position: TrailingField<TimelinePosition>,
 }
 
 /// Lists all versions and delete markers of a bucket, ordered by key and then newest first.

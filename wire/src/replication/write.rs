@@ -14,7 +14,7 @@ pub const READ_AGE_MAX_MS: u64 = 60 * 60 * 1000;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ReadPoint {
     pub era: Era,
-    /// The log index that the key's shard had applied.
+    /// The log index that the key's shard had applied, or the end of its timeline if it has one.
     pub index: u64,
 }
 

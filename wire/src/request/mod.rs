@@ -30,7 +30,9 @@ use crate::identity::{Identities, IdentityUpdate};
 use crate::migration::{KeyStates, Migration};
 use crate::object::{Object, Part, Upload};
 use crate::remote::Remotes;
-use crate::replication::{DatedRecords, KeyView, ReplicationProgress, VersionDelivery};
+use crate::replication::{
+    DatedRecords, KeyView, ReplicationProgress, TimelinePosition, VersionDelivery, WitnessedPositions,
+};
 use crate::site::{SiteLink, SiteReading, SiteSettings};
 pub use crate::trailing::{OmittedField, TrailingField};
 use crate::usage::BucketUsage;
@@ -220,4 +222,8 @@ pub enum Response {
     BucketPage(BucketPage<Bucket>),
     /// To [`RootRequest::ReadSite`]. The settings have no identities; those follow from the update.
     SiteReading(Box<SiteReading>, Box<IdentityUpdate>),
+    /// To [`Write::Replicate`] in a shard that has a timeline. The position includes the write.
+    Replicated { outcome: WriteOutcome, ack: AckMode, position: Box<TimelinePosition> },
+    /// To [`RootRequest::Witnessed`]; `None` if the scope has no partner.
+    Witnessed(Option<Box<WitnessedPositions>>),
 }

@@ -14,7 +14,7 @@ use crate::identity::{IdentityChange, IdentityEdit, IdentityRefusal, IdentitySta
 use crate::migration::MigrationChange;
 use crate::placement::Placement;
 use crate::remote::{Remote, RemoteRefusal};
-use crate::replication::{ProgressSelection, ReplicationChange, ReplicationRefusal};
+use crate::replication::{PairScope, ProgressSelection, ReplicationChange, ReplicationRefusal, WitnessChange};
 use crate::site::{SiteChange, SiteQuery, SiteRefusal};
 use crate::split::SplitRefusal;
 use crate::trailing::TrailingField;
@@ -220,6 +220,10 @@ pub enum RootRequest {
         copy: IdentityStamp,
         query: SiteQuery,
     },
+    /// The other site's positions (linearizable). Requires format 6.
+    Witnessed(PairScope),
+    /// Changes them. It is idempotent, and requires format 6.
+    Witness(WitnessChange),
 }
 
 /// The reason why the root group rejects a request.

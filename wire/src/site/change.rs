@@ -132,6 +132,8 @@ pub enum SiteChange {
         era: Era,
         time_ms: Option<u64>,
     },
+    /// An operator ends the [holds](super::SiteLink::held) of these buckets, or else all. Requires format 6.
+    EndHolds(Option<BTreeSet<BucketName>>),
 }
 
 impl SiteChange {
@@ -270,4 +272,8 @@ pub enum SiteRefusal {
     Undelivered,
     #[error("the standby does not have the version on which the changes are based")]
     UnknownBase,
+    #[error("some buckets are held; `holdfast site status` names them, and `holdfast site release` opens them")]
+    Held,
+    #[error("the bucket {0:?} is not held")]
+    NotHeld(String),
 }

@@ -68,6 +68,7 @@ pub struct SiteLink {
     pub check: SiteCheckState,
     /// At a standby, the members that only root may read until they have every write up to this time. Their rules may
     /// grant more than before, and the delete of an object that those were never meant for may still be on its way.
+    /// After a forced promotion it never arrives, so they stay held until an operator releases them.
     /// Most reads [abridge](Self::abridged) the list, so a bucket that it lacks [may be held](Self::may_be_held).
     pub held: BTreeMap<BucketName, u64>,
 }

@@ -61,11 +61,17 @@ impl AccessChecker {
         Ok(())
     }
 
-    /// Delays an allowed action that shows objects or their names, while its bucket is
+    /// Refuses an allowed action that shows objects or their names, while its bucket is
     /// [held](holdfast_wire::site::SiteLink::held).
     pub(super) async fn check_not_held(&self, who: &CallerIdentity, action: &str, bucket: &Bucket) -> S3Result<()> {
         let is_read = ["s3:GetObject", "s3:List"].iter().any(|read| action.starts_with(read));
         if is_read && !who.is_root() && is_held(&self.keyring, self.buckets.as_deref(), bucket).await {
+            if self.keyring.site().is_some_and(|site| site.role.sends()) {
+                return Err(denied(
+                    "This bucket is held after a forced failover, because it may have objects that were deleted. An \
+                     operator opens it with `holdfast site release`.",
+                ));
+            }
             return Err(retry_later(
                 "The access rules have changed, and this standby has not yet received all earlier writes to the bucket. \
                  Try again, or use the primary site.",
@@ -106,7 +112,8 @@ pub(super) fn check_rules_are_current(call: &Call, bucket: &Bucket) -> S3Result<
 pub async fn withholds_names(keyring: &Keyring, buckets: &dyn BucketSource, bucket: &Bucket) -> bool {
     match site_role(bucket) {
         Some(SiteRole::Standby) => !keyring.confirm_now().await || is_held(keyring, Some(buckets), bucket).await,
-        role => role == Some(SiteRole::Fenced),
+        Some(SiteRole::Fenced) => true,
+        _ => is_held(keyring, Some(buckets), bucket).await,
     }
 }
 

@@ -23,6 +23,8 @@ pub enum ReplicationError {
     PartnerAhead,
     #[error("objects wait until the other site has the current settings and this bucket; see `holdfast site status`")]
     AwaitsSettings,
+    #[error("objects wait until `holdfast site release` has opened the held buckets")]
+    Held,
     /// This object cannot be sent to this destination. The text says why.
     #[error("{0}")]
     Unsendable(&'static str),

@@ -5,6 +5,7 @@
 //! feed::delivery ─▶ one change ─┬─▶ store    ─▶ transfer ═▶ any S3
 //!                               └─▶ standby  ─▶ partner  ═▶ POST /BUCKET?replica ─▶ server ─▶ the standby's shards
 //! gate     ─▶ demands a proof for whatever either way would destroy
+//! witness  ─▶ stores the other site's positions, by which the gate notices a rollback
 //! settings ─▶ holds back the objects of a site until the standby has its settings
 //! job      ─▶ announces this site, records up to when the other is complete, and runs the pass
 //! control  ─▶ start, stop, verify, demote and promote
@@ -25,6 +26,7 @@ mod standby;
 mod store;
 mod stored;
 pub(crate) mod trial;
+mod witness;
 
 use std::sync::Arc;
 
@@ -36,9 +38,11 @@ use holdfast_wire::seam::Seams;
 
 pub use self::error::ReplicationError;
 use self::gate::history::HistoryChecks;
+use self::gate::timeline::ComparedRuns;
 pub use self::partner::PartnerRefusal;
 use self::settings::SiteLinkReads;
 use self::store::{KnownMarks, RecordedSkips};
+use self::witness::Witness;
 
 /// A gateway's access to both sides of replication. Cheap to clone.
 #[derive(Clone)]
@@ -46,6 +50,8 @@ pub struct Replicator {
     stores: Stores,
     seams: Seams,
     history_checks: Arc<HistoryChecks>,
+    compared_runs: Arc<ComparedRuns>,
+    witness: Arc<Witness>,
     site_reads: Arc<SiteLinkReads>,
     known_marks: Arc<KnownMarks>,
     recorded_skips: Arc<RecordedSkips>,
@@ -57,6 +63,8 @@ impl Replicator {
             stores,
             seams,
             history_checks: Arc::default(),
+            compared_runs: Arc::default(),
+            witness: Arc::default(),
             site_reads: Arc::default(),
             known_marks: Arc::default(),
             recorded_skips: Arc::default(),

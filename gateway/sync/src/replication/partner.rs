@@ -11,8 +11,8 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::{ObjectKey, Seq};
 use holdfast_wire::remote::RemoteBucket;
 use holdfast_wire::replication::{
-    AnnouncementStamp, DatedRecords, Era, RecordPage, ReplicationLink, ReplicationRefusal, SharedSettings,
-    SiteAnnouncement, SiteId, SiteReport,
+    AnnouncementStamp, DatedRecords, Era, PairScope, Pairing, RecordPage, ReplicationLink, ReplicationRefusal,
+    SharedSettings, SiteAnnouncement, SiteId, SiteReport,
 };
 use holdfast_wire::seam::scheduler;
 use holdfast_wire::site::SettingsVersion;
@@ -21,7 +21,9 @@ use http::{HeaderValue, Method};
 use super::gate::history::StandbyMemory;
 pub use super::protocol::PartnerRefusal;
 use super::protocol::frame::{self, HEAD_DIGEST, OutgoingFrame, PartnerFrameError};
-use super::protocol::{DENIED, NOT_PAIRED, PartnerCall, PartnerRequest, PartnerResponse, UNREADABLE};
+use super::protocol::{
+    DENIED, NOT_PAIRED, PartnerCall, PartnerRequest, PartnerResponse, READS_POSITIONS, StepOrigin, UNREADABLE,
+};
 use super::settings::NEEDS_SETTINGS;
 use super::{ReplicationError, Replicator, stored};
 
@@ -38,6 +40,8 @@ pub struct Partner {
     era: Era,
     /// The settings that the other site must have before it applies a step.
     pub(super) needs: Option<SettingsVersion>,
+    /// Where the view of the present steps was read.
+    pub(super) origin: Option<StepOrigin>,
 }
 
 impl Replicator {
@@ -49,6 +53,7 @@ impl Replicator {
             to: ReplicationLink::of(bucket).and_then(|link| link.partner),
             era: Era::of(bucket),
             needs: None,
+            origin: None,
         })
     }
 
@@ -120,11 +125,17 @@ impl Partner {
         Self { to: Some(id), ..self }
     }
 
+    /// The pairing in which the present steps are sent; `None` if their shard has no timeline.
+    pub(super) fn pairing(&self, bucket: &Bucket) -> Option<Pairing> {
+        Some(Pairing { scope: PairScope::of(bucket), partner: self.to?.cluster, era: self.origin?.era })
+    }
+
     /// Asks what the partner was last told; `None` if it runs an older release.
     pub(super) async fn recall(&self) -> Result<Option<StandbyMemory>, ReplicationError> {
         match self.call_if_known(PartnerCall::Recall).await? {
-            Some(PartnerResponse::Recalled { report, heard_ms, heard_revision }) => {
-                Ok(Some(StandbyMemory { report, complete_ms: heard_ms, stamp: heard_revision.map(AnnouncementStamp) }))
+            Some(PartnerResponse::Recalled { report, heard_ms, heard_revision, witnessed }) => {
+                let stamp = heard_revision.map(AnnouncementStamp);
+                Ok(Some(StandbyMemory { report, complete_ms: heard_ms, stamp, witnessed: witnessed.0 }))
             }
             Some(_) => Err(unexpected_response()),
             None => Ok(None),
@@ -200,8 +211,15 @@ impl Partner {
         data: ByteStream,
     ) -> Result<PartnerResponse, ReplicationError> {
         let limit = if matches!(call, PartnerCall::Checksum(_)) { LONG_RESPONSE_TIMEOUT } else { RESPONSE_TIMEOUT };
+        let is_recall = matches!(call, PartnerCall::Recall);
         let frame = OutgoingFrame::new(&self.head(call), len, data);
-        let outgoing = self.request(&frame);
+        let mut outgoing = self.request(&frame);
+        if is_recall {
+            outgoing = outgoing.header(READS_POSITIONS, HeaderValue::from_static("1"));
+        } else if let Some(origin) = self.origin {
+            outgoing = outgoing.header(StepOrigin::HEADER, origin.to_header());
+        }
+
         let payload = if len <= BUFFERED_MAX {
             RequestPayload::Whole(buffer(frame.body).await?)
         } else {

@@ -58,12 +58,16 @@ impl Replicator {
     }
 
     /// Waits until the standby has the settings that are in force at the time of the call, and returns their version.
-    pub(super) async fn await_settings(&self) -> Result<SettingsVersion, ReplicationError> {
+    pub(super) async fn await_settings(&self, bucket: &Bucket) -> Result<SettingsVersion, ReplicationError> {
         let (deadline, mut needed) = (Instant::now() + WAIT_TIMEOUT, None);
         loop {
             let link = self.site_link().await?.ok_or(ReplicationRefusal::NotReplicated)?;
             if !link.role.sends() {
                 return Err(ReplicationRefusal::Role(link.role).into());
+            }
+            // A new standby would serve the objects that this site withholds.
+            if link.may_be_held(bucket) {
+                return Err(ReplicationError::Held);
             }
             let needed = *needed.get_or_insert(link.version());
             if link.adopted >= Some(needed) {
@@ -78,7 +82,7 @@ impl Replicator {
 
     /// Waits until the other site has created the copy of a new member, and returns the bucket that knows it.
     pub(super) async fn await_copy(&self, bucket: &Bucket) -> Result<(Arc<Bucket>, ReplicationLink), ReplicationError> {
-        self.await_settings().await?;
+        self.await_settings(bucket).await?;
         let now = self.same_bucket_now(bucket).await?;
         let link = ReplicationLink::of(&now).filter(|link| link.partner.is_some());
         Ok((now, link.ok_or(ReplicationError::AwaitsSettings)?))

@@ -95,7 +95,9 @@ impl SiteReplicator {
         let now_ms = self.now_ms();
         let overview = self.overview(BACKLOG_TIMEOUT).await?;
         // The overview leaves out the members whose copies are at the cluster that the link names.
-        if !overview.is_exhaustive || overview.link.partner != Some(standby) {
+        let is_complete = overview.is_exhaustive && overview.link.partner == Some(standby);
+        // A failed comparison must not stop revocations. The next report repeats it.
+        if !is_complete || !self.confirm_standby(&overview.link, BACKLOG_TIMEOUT).await.unwrap_or(false) {
             let members = self.members(BucketFilter::Related).await?;
             return Ok(members.into_iter().map(|bucket| (bucket.name, now_ms)).collect());
         }
@@ -105,7 +107,9 @@ impl SiteReplicator {
                 .is_some_and(|link| link.complete && link.partner.is_none_or(|copy| copy.cluster == standby));
             !(is_complete && backlog.as_ref().is_some_and(|it| it.is_empty()))
         };
-        Ok(overview.backlogs().into_iter().filter(is_behind).map(|(bucket, _)| (bucket.name.clone(), now_ms)).collect())
+        let behind = overview.backlogs().into_iter().filter(is_behind).map(|(bucket, _)| &bucket.name);
+        // What this site withholds since its promotion, its standby must withhold too.
+        Ok(behind.chain(overview.link.held.keys()).map(|name| (name.clone(), now_ms)).collect())
     }
 
     /// Tells the standby which of its held buckets have caught up, and returns the link afterwards.
@@ -113,7 +117,8 @@ impl SiteReplicator {
         let Some(SitePeer { cluster, held, .. }) = link.partner_report.clone().filter(|it| !it.held.is_empty()) else {
             return Ok(link);
         };
-        let buckets = self.members_named(&Vec::from_iter(held.keys().cloned())).await?;
+        let mut buckets = self.members_named(&Vec::from_iter(held.keys().cloned())).await?;
+        buckets.retain(|bucket| !link.may_be_held(bucket));
 
         let now_ms = self.now_ms();
         let feeds = ShardFeeds::by_bucket(&feeds_of(self.router(), buckets.iter().collect(), BACKLOG_TIMEOUT).await);
@@ -126,7 +131,7 @@ impl SiteReplicator {
             (complete_ms > held[&bucket.name]).then(|| (bucket.name.clone(), complete_ms))
         };
         let complete_ms: BTreeMap<_, _> = buckets.iter().zip(backlogs).filter_map(caught_up).collect();
-        if complete_ms.is_empty() {
+        if complete_ms.is_empty() || !self.confirm_standby(&link, BACKLOG_TIMEOUT).await? {
             return Ok(link);
         }
 

@@ -41,6 +41,7 @@ mod staging;
 mod start;
 mod status;
 mod switch;
+mod timeline;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

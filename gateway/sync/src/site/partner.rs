@@ -91,6 +91,7 @@ impl SitePartner {
             SiteCall::Probe | SiteCall::Heartbeat { .. } | SiteCall::Release(_) | SiteCall::Report(_) => {
                 (false, CONTACT_TIMEOUT)
             }
+            SiteCall::Witnessed | SiteCall::FindLost { .. } => (false, CONTACT_TIMEOUT),
             SiteCall::Rehearse | SiteCall::Survey | SiteCall::Grant(_) => (false, WORK_TIMEOUT),
             SiteCall::Describe | SiteCall::TryKeys(_) | SiteCall::TryKeysAtCaller(_) => (false, WORK_TIMEOUT),
             SiteCall::Preview(_) | SiteCall::Adopt(_) | SiteCall::AdoptChanges(_) => (true, WORK_TIMEOUT),

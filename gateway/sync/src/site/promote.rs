@@ -1,6 +1,9 @@
 //! Makes a standby or a fenced site the primary.
 
+use std::collections::BTreeSet;
+
 use holdfast_wire::bucket_query::BucketFilter;
+use holdfast_wire::format::LASTING_HOLDS_FORMAT;
 use holdfast_wire::id::BucketName;
 use holdfast_wire::replication::{Era, SiteRole};
 use holdfast_wire::site::{SiteChange, SiteLink, SitePeer, SiteRefusal, may_be_abridged};
@@ -24,8 +27,10 @@ pub struct SitePromotionFacts {
     pub oldest_bucket: Option<BucketName>,
     /// The buckets that may lack writes of any age, including those that this site could not create.
     pub incomplete: Vec<BucketName>,
-    /// The [held](SiteLink::held) buckets, which a promotion opens.
+    /// The [held](SiteLink::held) buckets.
     pub held: Vec<BucketName>,
+    /// Whether they stay held after a forced promotion, which depends on the data format.
+    pub keeps_holds: bool,
     /// The number of buckets that are replicated with the site.
     pub buckets: u64,
     /// When the two sites were last in contact.
@@ -116,6 +121,11 @@ impl SiteReplicator {
         Ok(SitePromotion { outcome, era: to, facts, warning })
     }
 
+    /// Opens these [held](SiteLink::held) buckets, or else all.
+    pub async fn end_holds(&self, names: Option<BTreeSet<BucketName>>) -> Result<(), SiteError> {
+        self.transition(SiteChange::EndHolds(names)).await.map(drop)
+    }
+
     async fn request_grant(&self, link: &SiteLink, era: Era) -> Result<(), SiteError> {
         self.partner(&link.remote).await?.call(SiteCall::Grant(era)).await.map(drop)
     }
@@ -135,6 +145,15 @@ impl SiteReplicator {
             link.held.keys().cloned().collect()
         };
 
+        let mut partner = report.as_ref().map(|report| report.role).map_err(ToString::to_string);
+        let mut is_handed_over = false;
+        if report.as_ref().is_ok_and(|report| link.is_handed_over(own, report)) {
+            match Box::pin(self.is_handover_undone(link)).await {
+                Ok(is_undone) => is_handed_over = !is_undone,
+                Err(error) => partner = Err(error.to_string()),
+            }
+        }
+
         let oldest = members.iter().filter_map(|member| Some((member.complete_ms?, &member.name))).min();
         let incomplete = members.iter().filter(|member| member.complete_ms.is_none()).map(|member| &member.name);
         Ok(SitePromotionFacts {
@@ -146,10 +165,11 @@ impl SiteReplicator {
             oldest_bucket: oldest.map(|(_, name)| name.clone()),
             incomplete: incomplete.chain(&link.blocked).cloned().collect(),
             held,
+            keeps_holds: self.router().site_format() >= LASTING_HOLDS_FORMAT,
             buckets: member_count,
             contact_ms: link.contact_ms,
-            partner: report.as_ref().map(|report| report.role).map_err(ToString::to_string),
-            is_handed_over: report.as_ref().is_ok_and(|report| link.is_handed_over(own, report)),
+            partner,
+            is_handed_over,
         })
     }
 }

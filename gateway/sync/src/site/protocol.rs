@@ -8,10 +8,11 @@
 //! and so does a request that may succeed later. Everything else is a [`SiteResponse`] with status 200.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_wire::id::{BucketId, BucketName, ClusterId};
-use holdfast_wire::replication::{Era, SiteId};
+use holdfast_wire::replication::{Era, SiteId, TimelinePosition, TimelineVerdict, WitnessedPositions};
 use holdfast_wire::request::OmittedField;
 use holdfast_wire::site::{
     BucketTransfer, ChangePage, MembersReport, PageCursor, PartnerState, SettingsVersion, SiteBucket, SitePeer,
@@ -86,6 +87,13 @@ pub enum SiteCall {
     PullPage(SitePeer, Option<PageCursor>),
     /// Like [`Heartbeat`](Self::Heartbeat), with a report for all members.
     Report(MembersReport),
+    /// Asks for the caller's positions that the site has witnessed. Release 0.3.0 cannot read this or the next call.
+    Witnessed,
+    /// Asks whether the site still has these positions of its own. Its shards have the time `within`.
+    FindLost {
+        positions: Vec<TimelinePosition>,
+        within: Duration,
+    },
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -130,6 +138,8 @@ pub enum SiteAnswer {
     OwnBuckets(BTreeSet<BucketName>),
     /// Only the last page has identities.
     Page(Box<PlainSnapshot>, ChangePage),
+    Witnessed(Option<WitnessedPositions>),
+    Verdict(TimelineVerdict),
 }
 
 /// The reason why a message is not used.
@@ -188,7 +198,7 @@ impl SiteRequest {
             SiteCall::Stage(page) if page.from != self.from => Err(InvalidSiteMessage::Sender),
             SiteCall::Stage(page) => validate_buckets(&page.buckets),
             SiteCall::AdoptPages(settings, _) => validate_snapshot(settings.view(), self.from),
-            SiteCall::Copies(_) | SiteCall::OwnBuckets => Ok(()),
+            SiteCall::Copies(_) | SiteCall::OwnBuckets | SiteCall::Witnessed | SiteCall::FindLost { .. } => Ok(()),
             SiteCall::Report(report) => {
                 let points = report.recovery.iter().flat_map(|it| it.behind.values().chain([&it.complete_ms]));
                 let latest_ms = points.flatten().copied().fold(report.read_ms.max(report.time_ms), u64::max);

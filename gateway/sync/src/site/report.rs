@@ -38,7 +38,7 @@ impl SiteReplicator {
         Ok(after)
     }
 
-    /// Begins passes for the copies at the cluster `standby`, which lacks a report that was confirmed.
+    /// Begins passes for the copies at the cluster `standby`, which lacks something that it has confirmed.
     pub(super) async fn repair_rollback(&self, link: &SiteLink, standby: ClusterId) -> Result<(), SiteError> {
         self.record_gaps(link, standby).await?;
         // Otherwise the report went to another cluster, and is forgotten when this one has replaced that.
@@ -64,7 +64,8 @@ impl SiteReplicator {
             return Ok(None);
         }
 
-        let index = overview.index.filter(|_| overview.is_exhaustive);
+        let is_confirmed = self.confirm_standby(&overview.link, BACKLOG_TIMEOUT).await?;
+        let index = overview.index.filter(|_| overview.is_exhaustive && is_confirmed);
         let members = SiteStatus::of(&overview, read_ms).members;
         let times = members.into_iter().map(|member| (member.complete_ms, member.name)).collect();
         let report = MembersReport {

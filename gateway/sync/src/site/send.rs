@@ -12,7 +12,7 @@
 
 use std::time::Duration;
 
-use holdfast_wire::format::{SITE_CHANGES_FORMAT, SITE_FORMAT};
+use holdfast_wire::format::{SITE_CHANGES_FORMAT, SITE_FORMAT, TIMELINE_FORMAT};
 use holdfast_wire::identity::Identities;
 use holdfast_wire::replication::SiteRole;
 use holdfast_wire::site::{
@@ -65,6 +65,9 @@ impl SiteReplicator {
         let is_following = is_own_standby(own, &link, &report);
         if let Some(stored) = stored.as_ref().filter(|_| is_following) {
             link = Box::pin(self.recall(link, stored, state)).await?;
+            if link.role.sends() && heartbeat == Heartbeat::Send && state.format >= TIMELINE_FORMAT {
+                link = Box::pin(self.fence_if_rolled_back(link)).await?;
+            }
             if !link.role.sends() {
                 return Ok(link);
             }

@@ -10,6 +10,8 @@ use holdfast_cluster::router::RouteError;
 use holdfast_gateway_protocol::document_limits::SITE_BYTES;
 use holdfast_gateway_protocol::error::{custom, of_route};
 use holdfast_wire::id::ClusterId;
+use holdfast_wire::placement::HashRange;
+use holdfast_wire::replication::PairScope;
 use holdfast_wire::request::OmittedField;
 use holdfast_wire::site::{
     NAMED_HOLDS_MAX, PartnerState, SiteChange, SiteLink, SitePeer, SiteQuery, SiteRefusal, abridge_from,
@@ -22,7 +24,7 @@ use s3s::{Body, S3Error, S3Result, s3_error};
 use super::protocol::{
     self, InvalidSiteMessage, READS_STATE, SiteAnswer, SiteCall, SiteRequest, SiteResponse, UNREADABLE,
 };
-use super::{SiteError, SiteReplicator};
+use super::{BACKLOG_TIMEOUT, SiteError, SiteReplicator};
 
 /// The outcome of a request that was signed with the site key.
 pub struct ServedCall {
@@ -45,6 +47,7 @@ impl SiteReplicator {
         let audited = match request.call {
             SiteCall::Probe | SiteCall::Heartbeat { .. } | SiteCall::Rehearse | SiteCall::Survey => None,
             SiteCall::Describe | SiteCall::TryKeys(_) | SiteCall::TryKeysAtCaller(_) => None,
+            SiteCall::Witnessed | SiteCall::FindLost { .. } => None,
             SiteCall::Release(_) => Some("release"),
             SiteCall::Preview(_) => Some("preview"),
             SiteCall::Stage(_) | SiteCall::Copies(_) | SiteCall::OwnBuckets | SiteCall::Report(_) => None,
@@ -136,6 +139,11 @@ impl SiteReplicator {
             SiteCall::Describe => return Ok(SiteAnswer::Described(self.gateways().await)),
             SiteCall::TryKeys(keys) => return Ok(SiteAnswer::KeysTried(self.try_default_keys(&keys).await)),
             SiteCall::TryKeysAtCaller(keys) => return Box::pin(self.try_keys_at_partner(&link.remote, keys)).await,
+            SiteCall::Witnessed => return Ok(SiteAnswer::Witnessed(self.router().witnessed(PairScope::Site).await?)),
+            SiteCall::FindLost { positions, within } => {
+                let verdict = self.router().find_lost(&positions, HashRange::ALL, within.min(BACKLOG_TIMEOUT)).await;
+                return Ok(SiteAnswer::Verdict(verdict));
+            }
             SiteCall::Pull(report) => {
                 // The caller is fenced, and may have been salvaged or rolled back.
                 Box::pin(self.record_gaps(link, report.cluster)).await?;

@@ -52,7 +52,7 @@ impl SiteSwitch {
             return Err(SiteRefusal::Incomplete(bucket.name.to_string()).into());
         }
         let is_drained = members.iter().all(|(_, backlog)| backlog.as_ref().is_some_and(ReplicationBacklog::is_empty));
-        if !overview.is_exhaustive || !is_drained {
+        if !overview.is_exhaustive || !is_drained || !site.confirm_standby(&overview.link, BACKLOG_TIMEOUT).await? {
             return Ok(false);
         }
 

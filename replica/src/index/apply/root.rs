@@ -107,6 +107,7 @@ fn decide(draft: &mut Draft<'_>, command: RootCommand) -> Result<CommandOutcome,
         RootCommand::SetReplicas { replicas } => erasure::set_replicas(draft, replicas),
         RootCommand::RaiseKmsFormat => Ok(CommandOutcome::Done),
         RootCommand::ChangeSite(change) => Ok(replication::site::change(draft, change)?),
+        RootCommand::Witness(change) => Ok(replication::witness::change(draft, change)?),
     };
     Ok(result.unwrap_or_else(CommandOutcome::RootRefused))
 }

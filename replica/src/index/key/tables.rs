@@ -101,6 +101,10 @@ pub enum Table {
     Resumptions = 0x67,
     /// The role that planned switches have given to all members of the site.
     SiteTerm = 0x68,
+    /// The shard's present run of changes to paired buckets, followed by the earlier ones.
+    Timeline = 0x69,
+    /// The positions that the shards of other sites are known to have had.
+    Witnessed = 0x6a,
     /// The window, horizon and counters of each bucket's history.
     Histories = 0x70,
     /// The changes of current objects, and the removed objects, of buckets that have a history, by time.
@@ -162,6 +166,8 @@ impl Table {
         Self::Replications,
         Self::Resumptions,
         Self::SiteTerm,
+        Self::Timeline,
+        Self::Witnessed,
         Self::Histories,
         Self::History,
         Self::LastChanges,

@@ -62,6 +62,7 @@ impl Placements {
             | Table::Reindex
             | Table::Resumptions
             | Table::SiteTerm
+            | Table::Timeline
             | Table::FinishedAt
             | Table::Bodies => Ok(RowOwner::Both),
             Table::Trash
@@ -76,6 +77,7 @@ impl Placements {
             | Table::Site
             | Table::SiteProgress
             | Table::SiteStage
+            | Table::Witnessed
             | Table::RetiredEras
             | Table::Replications => Ok(RowOwner::Parent),
             Table::History | Table::LastChanges if PlantedBug::HistoryLostInSplit.is_planted() => Ok(RowOwner::Parent),

@@ -8,6 +8,7 @@ mod roles;
 mod site;
 mod standby;
 mod term;
+mod timeline;
 
 use std::sync::Arc;
 

@@ -79,6 +79,14 @@ impl ClusterStatus {
     }
 
     fn diagnose_site_coverage(&mut self, site: &SiteView) {
+        if site.role == SiteState::Primary && !site.held_buckets.is_empty() {
+            let names = abridged(&site.held_buckets);
+            self.problem(
+                Health::Degraded,
+                format!("these buckets are held after a forced promotion, so only the root key can read them: {names}"),
+            );
+            self.todo("repeat the recent deletes in each held bucket, and then run `holdfast site release BUCKET`");
+        }
         if !site.incomplete_buckets.is_empty() {
             self.doing(format!("the standby site has no complete copy yet of {}", abridged(&site.incomplete_buckets)));
         }

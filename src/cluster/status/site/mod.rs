@@ -62,6 +62,10 @@ pub struct SiteView {
     pub paired_buckets: u64,
     /// Those of them whose first pass or repair has not ended.
     pub incomplete_buckets: Vec<String>,
+    /// The buckets that only the root key may read at this site, or the first 1,001 of them. A primary holds them
+    /// until `holdfast site release`.
+    #[serde(default)]
+    pub held_buckets: Vec<String>,
     /// The buckets that are neither paired nor excluded.
     pub unpaired_buckets: Vec<UnpairedBucket>,
     /// The buckets of this site that match `exclude`.
@@ -182,6 +186,7 @@ impl SiteView {
                 .or_else(|| status.withheld.clone()),
             paired_buckets: status.member_count.saturating_sub(without_copy as u64),
             incomplete_buckets,
+            held_buckets: link.held.keys().map(ToString::to_string).collect(),
             unpaired_buckets,
             excluded_buckets: status.excluded.iter().map(ToString::to_string).collect(),
             exclude: link.scope.excluded.iter().cloned().collect(),

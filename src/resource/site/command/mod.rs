@@ -4,6 +4,7 @@ mod check;
 mod demote;
 mod pair;
 mod promote;
+mod release;
 mod scope;
 mod status;
 
@@ -88,6 +89,12 @@ enum SiteAction {
     /// After `holdfast site demote` at the other site, nothing is lost. Otherwise the command says how old this site's
     /// objects and settings are, and changes nothing without --force and a confirmation.
     Promote(promote::PromoteArgs),
+    /// Open buckets that are held after a forced promotion
+    ///
+    /// A held bucket may have objects that were deleted before its access rules changed. Only the root key can read it,
+    /// and it is not replicated. Delete those objects again, or tighten the rules, before you release it.
+    #[command(after_help = examples(&["holdfast site release photos"]))]
+    Release(release::ReleaseArgs),
     /// End the pair at this site; both sites keep what they have
     Stop(StopArgs),
 }
@@ -110,6 +117,7 @@ impl Run for SiteCommand {
                 SiteAction::Share(patterns) => patterns.run(client, output, ScopeEdit::Share, false).await,
                 SiteAction::Demote(arguments) => arguments.run(client, output).await,
                 SiteAction::Promote(arguments) => arguments.run(client, output).await,
+                SiteAction::Release(arguments) => arguments.run(client, output).await,
                 SiteAction::Stop(arguments) => arguments.run(client, output).await,
             }
         })

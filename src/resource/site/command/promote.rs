@@ -26,7 +26,7 @@ impl PromoteArgs {
     pub async fn run(self, client: &AdminClient, output: OutputArgs) -> CommandResult {
         let force = self.force && self.confirm_loss(client).await?;
         let view: SitePromotionView = client.request("/v1/site/promote", &PromoteRequest { force }).await?;
-        output.print(&view, |SitePromotionView { outcome, era, warning: problem, .. }| {
+        output.print(&view, |SitePromotionView { outcome, era, warning: problem, before }| {
             let result = match outcome {
                 PromotionKind::AlreadyPrimary => format!("This site is already the primary, in era {era}."),
                 PromotionKind::Planned => {
@@ -37,7 +37,9 @@ impl PromoteArgs {
                      revocation.\nWhen the other site returns, `holdfast site demote` there names what only it has."
                 ),
             };
-            format!("{result}\n{}", warning(problem.as_ref()))
+            let holds =
+                before.holds_sentence().filter(|_| !before.handed_over).map(|text| text + "\n").unwrap_or_default();
+            format!("{result}\n{holds}{}", warning(problem.as_ref()))
         })
     }
 

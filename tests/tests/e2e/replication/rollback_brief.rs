@@ -1,76 +1,110 @@
-//! A rollback that loses no announcement goes unnoticed at first. The repair of a later gap must spare what it has lost.
+//! Rollbacks that the announcements do not reveal.
 
-use std::time::Duration;
-
+use holdfast_tests::client::checked;
 use holdfast_tests::client::raw::Call;
-use holdfast_tests::failure::Failure;
 use holdfast_tests::sites::{SETTLES_WITHIN, Sites};
 use holdfast_tests::wait;
 use http::Method;
-use serde_json::Value;
 
 use super::snapshot::DiskSnapshot;
 use super::{PRIMARY, get, on_sites, put, reads, small};
 use crate::events::single;
 use crate::remote::{Test, done, must};
+use crate::site::comes_to;
+
+/// The rollback loses the extension of a lock, and a client then extends it by less.
+const LOCKED: &str = "locked";
+/// The rollback loses a rename, and a client then renames a newer object onto the same key.
+const RENAMED: &str = "renamed";
+
+fn retain_until(year: u32) -> Call {
+    let date = format!("<RetainUntilDate>{year}-01-01T00:00:00Z</RetainUntilDate>");
+    let document = format!("<Retention><Mode>GOVERNANCE</Mode>{date}</Retention>");
+    Call { path: get(LOCKED, "k").path, ..checked::document(Method::PUT, LOCKED, "retention", document) }
+}
+
+fn rename(from: &str) -> Call {
+    put(RENAMED, "dir/target", "")
+        .query("renameObject", "")
+        .header("x-amz-rename-source", &format!("/{RENAMED}/{from}"))
+}
+
+async fn pair(sites: &Sites, bucket: &str) -> Test {
+    sites.pair(bucket, bucket).await?;
+    let status = sites.west.until(bucket, "a recovery point", |status| status["complete_until"].is_string());
+    status.await.map(drop)
+}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_repair_of_a_gap_spares_what_a_brief_rollback_has_lost() {
-    // West has no master key, so it refuses encrypted objects.
-    let east = single(1, &[("HOLDFAST_ENCRYPTION_KEYS", "east:AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=")]);
-    on_sites(east, small(), async |sites| -> Test {
-        sites.connect(PRIMARY).await?;
-        done(&mut sites.east.client(), Call::bucket(Method::PUT, PRIMARY)).await?;
-        sites.pair(PRIMARY, PRIMARY).await?;
-        sites.east.drained(PRIMARY).await?;
-
-        write_between_announcements(sites).await?.restore(&mut sites.east).await?;
-        sites.heal();
-        // These writes pass the lost version's log index. A refused change is parked only while others succeed.
+async fn a_primary_that_has_lost_one_change_sends_nothing() {
+    on_sites(small(), small(), async |sites| -> Test {
         let mut east = sites.east.client();
-        done(&mut east, put(PRIMARY, "encrypted", "").header("x-amz-server-side-encryption", "AES256")).await?;
-        let probe = async || {
-            done(&mut east, put(PRIMARY, "other", "")).await.map_err(|it| it.to_string())?;
-            let status = sites.east.replication(PRIMARY).await?;
-            if status["parked"] == 1 { Ok(()) } else { Err(status.to_string()) }
-        };
-        wait::until("a parked key", SETTLES_WITHIN, probe).await?;
-        for _ in 0..20 {
-            done(&mut sites.east.client(), put(PRIMARY, "other", "")).await?;
+        let mut west = sites.west.client();
+        let retention = get(LOCKED, "k").query("retention", "");
+        sites.connect("locked,renamed").await?;
+        done(&mut east, Call::bucket(Method::PUT, LOCKED).header("x-amz-bucket-object-lock-enabled", "true")).await?;
+        for call in [
+            Call::bucket(Method::PUT, RENAMED),
+            put(LOCKED, "k", ""),
+            put(RENAMED, "dir/first", "first"),
+            rename("dir/first"),
+            put(RENAMED, "dir/old", "old"),
+        ] {
+            done(&mut east, call).await?;
         }
+        tokio::try_join!(pair(sites, LOCKED), pair(sites, RENAMED))?;
 
-        sites.east.run(&format!("parked {PRIMARY} --drop --yes")).await?;
-        let status = sites.east.until(PRIMARY, "the fence", |status| status["role"] == "fenced").await?;
-        must(status["error"].as_str().is_some_and(|error| error.contains("ahead")), status.to_string())?;
-        reads(&mut sites.west.client(), get(PRIMARY, "lost"), "only at west").await
+        // The next announcements are ten seconds away.
+        let snapshot = DiskSnapshot::take_live(&mut sites.east)?;
+        done(&mut east, retain_until(2099)).await?;
+        done(&mut east, rename("dir/old")).await?;
+        comes_to(&mut west, retention.clone(), 200, "2099").await?;
+        comes_to(&mut west, get(RENAMED, "dir/target"), 200, "old").await?;
+        sites.cut();
+        snapshot.restore(&mut sites.east).await?;
+
+        // These writes pass the log indexes of the lost ones.
+        let mut east = sites.east.client();
+        for _ in 0..20 {
+            done(&mut east, put(RENAMED, "dir/new", "new")).await?;
+        }
+        done(&mut east, retain_until(2090)).await?;
+        done(&mut east, rename("dir/new")).await?;
+        sites.heal();
+
+        for bucket in [LOCKED, RENAMED] {
+            let status =
+                sites.east.until(bucket, "a verdict", |it| it["role"] == "fenced" || it["backlog"] == 0).await?;
+            must(status["role"] == "fenced", status.to_string())?;
+        }
+        comes_to(&mut west, retention, 200, "2099").await?;
+        reads(&mut west, get(RENAMED, "dir/target"), "old").await
     })
     .await;
 }
 
-/// Takes a snapshot, replicates an object and cuts the link. It starts over if west has heard an announcement meanwhile,
-/// because east would then notice the rollback at once.
-async fn write_between_announcements(sites: &mut Sites) -> Result<DiskSnapshot, Failure> {
-    for _ in 0..5 {
-        let heard = last_heard(sites).await?;
-        // The status has whole seconds, so it would hide another announcement in the same second.
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        let snapshot = DiskSnapshot::take_live(&mut sites.east)?;
-        done(&mut sites.east.client(), put(PRIMARY, "lost", "only at west")).await?;
-        let probe = async || {
-            let status = sites.east.replication(PRIMARY).await?;
-            if status["backlog"] == 0 { Ok(()) } else { Err(status.to_string()) }
-        };
-        wait::until("an empty backlog", SETTLES_WITHIN, probe).await?;
-        sites.cut();
-        if last_heard(sites).await? == heard {
-            return Ok(snapshot);
-        }
-        sites.heal();
-    }
-    Err(Failure::new("west has heard an announcement during every attempt"))
-}
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_standby_that_is_rolled_back_during_a_pass_gets_another() {
+    // West has no master key, so it refuses the encrypted object, for which the pass then waits.
+    let east = single(1, &[("HOLDFAST_ENCRYPTION_KEYS", "east:AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=")]);
+    on_sites(east, small(), async |sites| -> Test {
+        let mut east = sites.east.client();
+        sites.connect(PRIMARY).await?;
+        done(&mut east, Call::bucket(Method::PUT, PRIMARY)).await?;
+        done(&mut east, put(PRIMARY, "k", "data")).await?;
+        done(&mut east, put(PRIMARY, "refused", "").header("x-amz-server-side-encryption", "AES256")).await?;
+        let key = &sites.west.partner_keys.access;
+        sites.west.run(&format!("bucket create {PRIMARY} --standby-of east/{PRIMARY} --key {key}")).await?;
 
-async fn last_heard(sites: &Sites) -> Result<[Value; 2], Failure> {
-    let status = sites.west.until(PRIMARY, "a recovery point", |status| status["complete_until"].is_string()).await?;
-    Ok(["last_contact", "complete_until"].map(|field| status[field].clone()))
+        let snapshot = DiskSnapshot::take_live(&mut sites.west)?;
+        sites.east.run(&format!("replicate start {PRIMARY} --to west")).await?;
+        comes_to(&mut sites.west.client(), get(PRIMARY, "k"), 200, "data").await?;
+        sites.east.until(PRIMARY, "the confirmation", |it| it["backlog"] == 1 || it["parked"] == 1).await?;
+        snapshot.restore(&mut sites.west).await?;
+
+        let mut west = sites.west.client();
+        let probe = async || reads(&mut west, get(PRIMARY, "k"), "data").await.map_err(|it| it.to_string());
+        Ok(wait::until("the repair", SETTLES_WITHIN, probe).await?)
+    })
+    .await;
 }

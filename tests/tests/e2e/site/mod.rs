@@ -5,6 +5,7 @@ mod buckets;
 mod check;
 mod cost;
 mod forced;
+mod held;
 mod planned;
 mod provision;
 mod restored;

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     BUCKET, add_user, anonymous, bucket_policy, comes_to, create_filled, everything, in_sync, is_revoked, on_sites,
-    pair, until,
+    pair, restart, until,
 };
 use crate::backup::holdfast;
 use crate::events::single;
@@ -29,6 +29,12 @@ async fn go_on(sites: &Sites, keys: &Keys) -> Test {
     sites.east.run(&format!("key remove {}", keys.access)).await?;
     done(&mut sites.east.client(), put(BUCKET, "k", "newer")).await?;
     in_sync(&sites.east).await.map(drop)
+}
+
+/// Waits for a report of east, so that a rollback of the next three seconds loses none.
+async fn next_report(sites: &Sites) -> Test {
+    let before = until(&sites.west, "a contact", |status| status["last_contact"].is_string()).await?;
+    until(&sites.west, "a report", |status| status["last_contact"] != before["last_contact"]).await.map(drop)
 }
 
 async fn recover(sites: &Sites, revoked: &Keys, heading: &str) -> Test {
@@ -84,12 +90,10 @@ async fn a_primary_whose_volume_is_rolled_back_follows_the_newer_site() {
 async fn a_standby_that_has_lost_only_a_delete_does_not_serve_the_object_under_a_later_grant() {
     on_sites(small(), small(), async |sites| -> Test {
         set_up(sites).await?;
-        let older = DiskSnapshot::take(&mut sites.west).await?;
+        next_report(sites).await?;
+        let older = DiskSnapshot::take_live(&mut sites.west)?;
         done(&mut sites.east.client(), delete(BUCKET, "k")).await?;
         sites.east.drained(BUCKET).await?;
-        // A pass begins with an announcement, whose time is in whole seconds.
-        sleep(Duration::from_secs(1)).await;
-        sites.east.run("replicate verify --all").await?;
 
         sites.west.cluster.node(0).kill();
         done(&mut sites.east.client(), bucket_policy(BUCKET, "Allow", "")).await?;
@@ -106,6 +110,26 @@ async fn a_standby_that_has_lost_only_a_delete_does_not_serve_the_object_under_a
             sleep(Duration::from_millis(10)).await;
         }
         Ok(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restarts_are_no_rollback_but_one_lost_write_fences_an_idle_primary() {
+    on_sites(small(), small(), async |sites| -> Test {
+        set_up(sites).await?;
+        tokio::try_join!(restart(&mut sites.east), restart(&mut sites.west))?;
+        done(&mut sites.east.client(), put(BUCKET, "k", "restarted")).await?;
+        in_sync(&sites.east).await?;
+        next_report(sites).await?;
+        let status = sites.east.drained(BUCKET).await?;
+        must(status["role"] == "primary" && status["last_pass"]["cause"] == "start", status.to_string())?;
+
+        let older = DiskSnapshot::take_live(&mut sites.east)?;
+        done(&mut sites.east.client(), put(BUCKET, "k", "newer")).await?;
+        comes_to(&mut sites.west.client(), get(BUCKET, "k"), 200, "newer").await?;
+        older.restore(&mut sites.east).await?;
+        until(&sites.east, "the fence", |status| status["role"] == "fenced").await.map(drop)
     })
     .await;
 }

@@ -177,6 +177,8 @@ async fn upgrade_pair(programs: &Programs, sites: &mut Sites, expected: &machine
     create_tenant(&sites.east).await?;
     let refusal = refused_demotion(&sites.east).await?;
     print!("`site demote`: {refusal}");
+    let (code, check) = sites.east.attempt("site check").await?;
+    must(code == Some(1) && check.contains("records that need a later data format"), check)?;
 
     restart(&mut sites.east, &programs.previous).await?;
     let old_refusal = refused_demotion(&sites.east).await?;

@@ -46,6 +46,8 @@ enum RequestError {
     Shard(#[from] CallError),
     #[error("cannot read the bucket: {0}")]
     Bucket(#[from] RouteError),
+    #[error("cannot store the receipts: {0}")]
+    Receipts(RouteError),
 }
 
 impl<O: Outlet> Leader<'_, O> {
@@ -87,6 +89,10 @@ impl<O: Outlet> Leader<'_, O> {
         request: &FeedRequest,
         known: Option<&Arc<BucketRules<O>>>,
     ) -> Result<Reply<O>, RequestError> {
+        if matches!(request, FeedRequest::Advance { .. }) {
+            self.outlet.store_receipts().await.map_err(RequestError::Receipts)?;
+        }
+
         Ok(match (request, self.router.ask_feed(self.assignment.reader.group, request).await?) {
             (FeedRequest::Backlog { after, .. }, FeedResponse::Backlog(page)) => {
                 Reply::Backlog { after: *after, rules: self.rules(known, page.revision).await?, page }

@@ -254,7 +254,11 @@ impl Switchable for BucketSwitch {
         let complete_ms = loop {
             let asked_ms = replicator.now_ms();
             match replicator.router().replication_backlog(&paused).await {
-                Some(backlog) if backlog.is_empty() => break asked_ms,
+                Some(backlog)
+                    if backlog.is_empty() && contact(Box::pin(replicator.confirm_standby(&paused, &began))).await? =>
+                {
+                    break asked_ms;
+                }
                 Some(_) => {}
                 None => drop(self.still_paused(until_ms, Some(began.round)).await?),
             }

@@ -60,6 +60,9 @@ impl Replicator {
             {
                 return Err(ControlError::StandbyMayLose);
             }
+            (Some(report), None) if report.partner.is_some() => {
+                contact(Box::pin(self.reset_witness(bucket, &to))).await?
+            }
             _ => {}
         }
         let started = self.transition(bucket, ReplicationChange::Start { to, document, standby, resume }).await?;

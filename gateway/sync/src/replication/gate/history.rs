@@ -18,7 +18,7 @@ use holdfast_wire::id::BucketId;
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::replication::{
     AnnouncementStamp, Era, PassCause, ReplicationChange, ReplicationLink, ReplicationProgress, ReplicationRefusal,
-    SharedSettings, SiteAnnouncement, SiteId, SiteReport, SiteRole,
+    SharedSettings, SiteAnnouncement, SiteId, SiteReport, SiteRole, WitnessedPositions,
 };
 use holdfast_wire::site::SiteMember;
 use parking_lot::Mutex;
@@ -63,6 +63,8 @@ pub struct StandbyMemory {
     pub complete_ms: Option<u64>,
     /// `None` if its bucket changed while it was asked.
     pub stamp: Option<AnnouncementStamp>,
+    /// `None` unless it has format 6.
+    pub witnessed: Option<WitnessedPositions>,
 }
 
 impl StandbyMemory {
@@ -115,6 +117,9 @@ impl Replicator {
             tracing::warn!(bucket = %bucket.name, "the standby has gone back to an older state; a pass repairs it");
             let pass = ReplicationChange::RequestPass { cause: PassCause::Gap, bytes_ppm: 0 };
             self.router().change_replication(bucket.id, pass).await?;
+        }
+        if link.role.sends() && memory.report.role == SiteRole::Standby {
+            Box::pin(self.compare_timelines(&now, &link, &memory)).await?;
         }
         Ok(HistoryCheck { has_gate: true, heard_ms })
     }
@@ -255,7 +260,7 @@ pub fn is_older_release_reporting(progress: &ReplicationProgress) -> bool {
 }
 
 /// The standby may have been rebuilt in a history that the primary has lost, so its ID need not be known.
-fn follows(own: SiteId, report: &SiteReport) -> bool {
+pub(super) fn follows(own: SiteId, report: &SiteReport) -> bool {
     report.role == SiteRole::Standby && report.partner == Some(own)
 }
 
@@ -271,7 +276,7 @@ mod tests {
             let (id, role) = (SiteId { cluster: ClusterId(2), bucket: BucketId(1) }, SiteRole::Standby);
             let (partner_name, calls_with) = (String::new(), String::new());
             let report = SiteReport { id, role, era: Era(era), partner: None, partner_name, calls_with };
-            StandbyMemory { report, complete_ms: None, stamp }.has_forgotten(Era(2), 20_500)
+            StandbyMemory { report, complete_ms: None, stamp, witnessed: None }.has_forgotten(Era(2), 20_500)
         };
         let at = |time_ms| Some(AnnouncementStamp::new(7, time_ms));
         assert!(has_forgotten(2, at(10_500)) && has_forgotten(2, Some(AnnouncementStamp::default())));

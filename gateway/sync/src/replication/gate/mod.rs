@@ -7,14 +7,16 @@
 //!                                                             an ordinary bucket: the change is parked ◀──┘
 //! ```
 //!
-//! A standby tries the first proof itself, which saves a round trip. [`history`] notices most rollbacks of a primary
-//! before anything is at stake, and a [`repair`] spares what a shorter one has lost.
+//! A standby tries the first proof itself, which saves a round trip. [`timeline`] notices a rollback before anything
+//! is at stake. Until both sites have format 6, [`history`] notices most, and a [`repair`] spares what a shorter one
+//! has lost.
 
 pub mod history;
 pub mod pending;
 pub mod proof;
 pub mod repair;
 mod search;
+pub mod timeline;
 
 use holdfast_cluster::router::RouteError;
 use holdfast_wire::bucket::Bucket;

@@ -4,6 +4,7 @@
 //! A caller that may not use the bucket gets an S3 error. Everything else is a [`PartnerResponse`] with status 200.
 
 pub mod frame;
+mod position;
 mod staged;
 mod trial;
 pub mod validate;
@@ -15,10 +16,13 @@ use holdfast_wire::id::{ObjectKey, Seq, VersionId};
 use holdfast_wire::object::Object;
 use holdfast_wire::replication::{
     DatedRecords, Era, ReadPoint, RecordPage, ReplicaRefusal, ReplicationRefusal, SiteAnnouncement, SiteId, SiteReport,
+    TimelinePosition, TimelineVerdict, WitnessedPositions,
 };
+use holdfast_wire::request::OmittedField;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroize;
 
+pub use self::position::{READS_POSITIONS, StepOrigin};
 pub use self::staged::{ATTACHED_MAX, STORED_MAX, StagedVersion};
 pub use self::trial::{KeyTrials, SAMPLE_BYTES, SampleFingerprint, SampleRange, UnusableKey};
 
@@ -86,6 +90,10 @@ pub enum PartnerCall {
         point: u64,
         after: Vec<u8>,
     },
+    /// Asks whether the standby still has these positions of its own. Requires format 6.
+    FindLost(Vec<TimelinePosition>),
+    /// Has the standby forget the caller's positions, because a new start has compared the buckets. Requires format 6.
+    ForgetPositions,
 }
 
 impl PartnerCall {
@@ -94,7 +102,7 @@ impl PartnerCall {
         match self {
             Self::Probe | Self::Announce(_) | Self::Grant(_) | Self::Records { .. } | Self::DatedRecords { .. } => None,
             Self::Profile | Self::Rehearse | Self::CheckAccess | Self::Recall | Self::Halt(_) => None,
-            Self::TryKeys { .. } => None,
+            Self::TryKeys { .. } | Self::FindLost(_) | Self::ForgetPositions => None,
             Self::Checksum(range) => Some(&range.key),
             Self::ReadSample(range) => Some(&range.key),
             Self::Apply(step) | Self::ApplyIfProven(step, _) => Some(&step.key),
@@ -212,10 +220,15 @@ pub enum PartnerResponse {
         heard_ms: Option<u64>,
         /// The highest `revision` that was announced in that era, or 0. `None` if the bucket has just changed.
         heard_revision: Option<u64>,
+        /// Only for a caller that has sent [`READS_POSITIONS`].
+        witnessed: OmittedField<WitnessedPositions>,
     },
     /// `None` if there is no such version.
     Sample(Option<SampleFingerprint>),
     Keys(KeyTrials),
+    /// Like `Done`, for a step with a [`StepOrigin`]. The position of the standby includes the step.
+    Applied(TimelinePosition),
+    Verdict(TimelineVerdict),
 }
 
 /// What applications depend on at a site, although it is not replicated.

@@ -50,6 +50,7 @@ pub fn request(request: &PartnerRequest, data_len: u64) -> Result<(), Invalid> {
         PartnerCall::DatedRecords { .. } | PartnerCall::Recall => 0,
         PartnerCall::Profile | PartnerCall::Rehearse | PartnerCall::CheckAccess => 0,
         PartnerCall::ReadSample(_) | PartnerCall::TryKeys { .. } => 0,
+        PartnerCall::FindLost(_) | PartnerCall::ForgetPositions => 0,
         PartnerCall::Announce(announced) => announcement(announced, request).map(|()| 0)?,
         PartnerCall::Grant(era) | PartnerCall::Halt(era) => require(*era <= Era::MAX, Invalid::Era).map(|()| 0)?,
         PartnerCall::Apply(sent) | PartnerCall::ApplyIfProven(sent, _) => step(sent, request.era)?,

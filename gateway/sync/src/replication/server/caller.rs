@@ -31,6 +31,8 @@ impl PairedSite {
             // A restored site has a new ID, and must still be able to look before it rejoins.
             (PartnerCall::Probe | PartnerCall::Records { as_standby: false, .. }, _) => return Ok(request.from),
             (PartnerCall::Profile | PartnerCall::Recall, _) => return Ok(request.from),
+            // A standby may have gone back to before it knew its primary.
+            (PartnerCall::FindLost(_), _) if request.to == Some(self.id) => return Ok(request.from),
             (_, Some(partner)) if partner == request.from => partner,
             (_, Some(partner))
                 if partner.bucket == request.from.bucket && PlantedBug::SalvageReplicated.is_planted() =>
@@ -47,6 +49,8 @@ impl PairedSite {
                 return Err(ReplicationRefusal::OtherPartner.into());
             }
             PartnerCall::Profile | PartnerCall::CheckAccess | PartnerCall::Recall => {}
+            PartnerCall::FindLost(_) => return Err(ReplicationRefusal::OtherPartner.into()),
+            PartnerCall::ForgetPositions => self.follows(request)?,
             PartnerCall::Halt(seen) => {
                 self.follows(request)?;
                 if *seen != self.era {

@@ -10,6 +10,7 @@
 mod caller;
 mod error;
 mod keys;
+mod timeline;
 mod write;
 
 use std::sync::Arc;
@@ -105,11 +106,11 @@ impl PartnerServer<'_> {
             }
         };
         match request.call {
-            PartnerCall::Apply(step) => self.replicator.apply_step(&bucket, from, *step, data).await,
+            PartnerCall::Apply(step) => self.apply_witnessed(&bucket, from, *step, data).await,
             PartnerCall::ApplyIfProven(step, change) => {
                 let proven = self.replicator.is_step_proven(&bucket, &step, &change).await;
                 if proven.as_ref().is_ok_and(|proven| *proven) {
-                    return Box::pin(self.replicator.apply_step(&bucket, from, *step, data)).await;
+                    return Box::pin(self.apply_witnessed(&bucket, from, *step, data)).await;
                 }
                 data.finish().await?;
                 Err(proven.map_or_else(PartnerCallError::from, |_| PartnerRefusal::Unproven.into()))
@@ -205,8 +206,16 @@ impl PartnerServer<'_> {
             PartnerCall::CheckAccess => Box::pin(self.check_access(bucket)).await,
             PartnerCall::Recall => {
                 let (heard_ms, heard_revision) = replicator.last_heard(bucket).await?;
-                Ok(PartnerResponse::Recalled { report: self.site_report(bucket).await?, heard_ms, heard_revision })
+                let witnessed = self.witnessed(bucket).await?;
+                Ok(PartnerResponse::Recalled {
+                    report: self.site_report(bucket).await?,
+                    heard_ms,
+                    heard_revision,
+                    witnessed,
+                })
             }
+            PartnerCall::FindLost(positions) => Ok(self.find_lost(&positions).await),
+            PartnerCall::ForgetPositions => self.forget_positions(bucket).await,
             PartnerCall::Halt(seen) => {
                 replicator.halt(bucket, &self.site(bucket)?.link, (from, seen)).await?;
                 Ok(PartnerResponse::Done)

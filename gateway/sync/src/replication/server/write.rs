@@ -11,7 +11,9 @@ use holdfast_wire::error::CallError;
 use holdfast_wire::id::ObjectKey;
 use holdfast_wire::migration::STAGING;
 use holdfast_wire::object::{Attributes, NewBody, Upload};
-use holdfast_wire::replication::{ReplicaContent, ReplicaRefusal, ReplicaStep, ReplicaVersion, ReplicaWrite, SiteId};
+use holdfast_wire::replication::{
+    ReplicaContent, ReplicaRefusal, ReplicaStep, ReplicaVersion, ReplicaWrite, SiteId, TimelinePosition,
+};
 use holdfast_wire::request::{PutPart, Refusal, Write};
 use holdfast_wire::seam::scheduler;
 use holdfast_wire::service::Body;
@@ -23,13 +25,14 @@ use crate::replication::protocol::frame::IncomingData;
 use crate::replication::protocol::{PartnerResponse, SentContent, SentStep, SentVersion, StagedVersion, StepRequest};
 
 impl Replicator {
+    /// Returns a position that includes the step, if the shard has a timeline.
     pub(super) async fn apply_step(
         &self,
         bucket: &Bucket,
         from: SiteId,
         StepRequest { key, as_of, read_ms, mut step }: StepRequest,
         data: IncomingData,
-    ) -> Result<PartnerResponse, PartnerCallError> {
+    ) -> Result<Option<TimelinePosition>, PartnerCallError> {
         if let Some(SentVersion { object, data_key, .. }) = step.version_mut()
             && let Err(refusal) = self.localize(object, data_key.take()).await
         {
@@ -75,13 +78,12 @@ impl Replicator {
             ReplicaStep::Newest(Some(version)) | ReplicaStep::Older(version) if needs_key => {
                 self.rewrap_own_key(bucket, &key, &mut version.object).await?;
                 version.content = ReplicaContent::Known;
-                self.router().replicate(bucket, write, None).await?;
+                Ok(self.router().replicate(bucket, write, None).await?)
             }
             ReplicaStep::Newest(_) | ReplicaStep::Older(_) | ReplicaStep::Absent(_) | ReplicaStep::Moved { .. } => {
-                written?;
+                Ok(written?)
             }
         }
-        Ok(PartnerResponse::Done)
     }
 
     /// Creates the upload unless it exists, and lists its parts.

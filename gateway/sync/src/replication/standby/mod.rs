@@ -22,7 +22,9 @@ use holdfast_wire::site::SiteMember;
 
 use self::staging::StagedUpload;
 use super::partner::{Partner, PartnerRefusal, done, is_unknown_call};
-use super::protocol::{PartnerCall, PlainDataKey, SentContent, SentVersion, StagedVersion, StepRequest};
+use super::protocol::{
+    PartnerCall, PartnerResponse, PlainDataKey, SentContent, SentVersion, StagedVersion, StepOrigin, StepRequest,
+};
 use super::{ReplicationError, Replicator};
 
 /// The maximum number of views that one change reads. Each of its three versions may need one more after staging,
@@ -133,8 +135,13 @@ impl KeySender<'_> {
         let read_ms = self.replicator.now_ms();
         let view = self.replicator.router().key_view(self.bucket, self.key(), &ids).await?;
         if SiteMember::of(self.bucket).is_some() && !PlantedBug::ObjectOvertakes.is_planted() {
-            self.partner.needs = Some(Box::pin(self.replicator.await_settings()).await?);
+            self.partner.needs = Some(Box::pin(self.replicator.await_settings(self.bucket)).await?);
         }
+
+        let era = self.partner.needs.map_or(view.as_of.era, |settings| settings.era);
+        self.partner.origin = view.position.0.map(|position| StepOrigin { era, position });
+        self.replicator.clear_origin(self.bucket, &self.partner).await?;
+
         self.abort_obsolete(&view).await;
         for step in plan::steps(&view, named, self.change.kind) {
             let request = StepRequest { key: self.key().clone(), as_of: view.as_of, read_ms, step };
@@ -198,7 +205,18 @@ impl KeySender<'_> {
     }
 
     async fn apply(&self, request: StepRequest) -> Result<SendOutcome, ReplicationError> {
-        done(self.partner.call(self.call_for(request)).await?).map(|()| SendOutcome::Applied)
+        self.confirm(self.partner.call(self.call_for(request)).await?).map(|()| SendOutcome::Applied)
+    }
+
+    /// Fails unless the call has succeeded, and notes the position at which the standby has stored a step.
+    fn confirm(&self, response: PartnerResponse) -> Result<(), ReplicationError> {
+        match (response, self.partner.pairing(self.bucket)) {
+            (PartnerResponse::Applied(position), Some(pairing)) => {
+                self.replicator.witness.note(pairing, position);
+                Ok(())
+            }
+            (response, _) => done(response),
+        }
     }
 
     /// Sends a call with a range of a version's stored bytes, and returns their number.
@@ -209,7 +227,7 @@ impl KeySender<'_> {
         range: ByteRange,
     ) -> Result<u64, ReplicationError> {
         let data = self.replicator.read_stored(self.bucket, &version.key, version.seq, range).await?;
-        done(self.partner.send(call, range.len, data.ok_or(StoreError::Replaced)?).await?).map(|()| range.len)
+        self.confirm(self.partner.send(call, range.len, data.ok_or(StoreError::Replaced)?).await?).map(|()| range.len)
     }
 
     /// Unwraps the data key of an SSE-S3 or SSE-KMS object.

@@ -79,7 +79,7 @@ mod tests {
         let found = versions.iter().find(|object| object.summary.version() == id).cloned();
         let previous = TrailingField(versions.iter().find(|object| object.summary.seq.index < named).cloned());
         let (as_of, newest) = (ReadPoint::default(), versions.first().cloned());
-        let view = KeyView { as_of, newest, named: vec![(id, found)], previous };
+        let view = KeyView { as_of, newest, named: vec![(id, found)], previous, position: TrailingField(None) };
         let show = |sent: &SentVersion| {
             format!(
                 "{} {:?}{}",

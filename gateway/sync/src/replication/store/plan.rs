@@ -144,6 +144,7 @@ mod tests {
         let (view, rules) = (
             KeyView {
                 as_of: ReadPoint::default(),
+                position: Default::default(),
                 newest: versions.last().cloned(),
                 named,
                 previous: Default::default(),
@@ -205,7 +206,13 @@ mod tests {
     fn copies_are_removed_only_for_a_clients_removal_of_a_version_with_an_id() {
         let removes = |rules: &str, kind, version: Option<VersionId>, etag: &str, left: Option<Object>| {
             let named = vec![(version.unwrap_or(VersionId::Null), left)];
-            let view = KeyView { as_of: ReadPoint::default(), newest: None, named, previous: Default::default() };
+            let view = KeyView {
+                as_of: ReadPoint::default(),
+                newest: None,
+                named,
+                previous: Default::default(),
+                position: Default::default(),
+            };
             removes_copies(&Change { etag: etag.to_owned(), ..change(kind, "k", 50, version) }, &view, &parsed(rules))
         };
         let keeping = rule(1, "", "Enabled", "");

@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use holdfast_wire::id::BucketId;
 use holdfast_wire::replication::SiteRole;
-use holdfast_wire::site::{NAMED_MEMBERS_MAX, SiteLink, UnpairedReason};
+use holdfast_wire::site::{NAMED_MEMBERS_MAX, SiteLink, SiteRefusal, UnpairedReason};
 use tokio::time::{Instant, sleep};
 
 pub use self::job::{SiteCheckJob, is_known_ready};
@@ -134,6 +134,9 @@ fn judge_status(status: &SiteStatus, report: &mut SiteCheckReport) {
         list.push(format!("bucket {name} is neither paired nor excluded: {reason}"));
     }
     report.problems.extend(status.withheld.clone());
+    if !status.link.held.is_empty() {
+        report.problems.push(SiteRefusal::Held.to_string());
+    }
     if !status.excluded.is_empty() {
         let names: Vec<String> = status.excluded.iter().map(ToString::to_string).collect();
         report.warnings.push(format!("excluded buckets do not fail over: {}", summary(&names)));

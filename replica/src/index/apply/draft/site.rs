@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use holdfast_wire::id::BucketId;
-use holdfast_wire::replication::{ReplicationProgress, SiteRole};
+use holdfast_wire::replication::{LeaderRun, ReplicationProgress, SiteRole};
 use holdfast_wire::site::{SiteMember, SiteProgress};
 
 use super::Draft;
@@ -18,6 +18,15 @@ impl Draft<'_> {
     pub fn put_term(&mut self, record: TermRecord) {
         self.put(key::table(Table::SiteTerm), &record);
         self.changes.resident.term = Some(record);
+    }
+
+    pub fn run(&self) -> Option<LeaderRun> {
+        self.changes.resident.run.or(self.resident.run)
+    }
+
+    pub fn put_run(&mut self, run: LeaderRun) {
+        self.put(key::table(Table::Timeline), &run);
+        self.changes.resident.run = Some(run);
     }
 
     /// Root: the index of the members as it was before the entry.

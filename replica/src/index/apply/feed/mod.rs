@@ -18,6 +18,7 @@ use holdfast_wire::replication::{Difference, Era, READER};
 use holdfast_wire::request::Write;
 
 use super::draft::Draft;
+use super::replication::timeline;
 use crate::index::command::{CommandOutcome, FeedCommand};
 use crate::index::feed::{Feed, StoredChange};
 use crate::index::{IndexError, key};
@@ -53,7 +54,7 @@ pub fn record(draft: &mut Draft<'_>, bucket: &Bucket, kind: ChangeKind, key: &Ob
         extension: extend(&mut feed, bucket, draft.place.position.index, kind, object),
         ..next_change(draft, bucket, kind, key)
     };
-    append(draft, bucket.id, feed, change);
+    append(draft, bucket, feed, change);
 }
 
 /// Returns what the bucket's settings add to a change at the log index `index`, and advances the feed's position.
@@ -90,7 +91,7 @@ pub fn record_difference(
     let earlier_ms = feed.readers.cursors.get(READER).and_then(|cursor| feed.extent.oldest_difference_after(cursor));
     feed.extent.difference_ms = earlier_ms.map_or(time_ms, |earlier_ms| earlier_ms.min(time_ms));
     feed.extent.last_difference = change.id.index;
-    append(draft, bucket.id, feed, change);
+    append(draft, bucket, feed, change);
 }
 
 fn next_change(draft: &Draft<'_>, bucket: &Bucket, kind: ChangeKind, key: &ObjectKey) -> Change {
@@ -99,15 +100,19 @@ fn next_change(draft: &Draft<'_>, bucket: &Bucket, kind: ChangeKind, key: &Objec
     Change { id, kind, era, time_ms, key, version: None, size: 0, etag: String::new(), actor: None, extension: None }
 }
 
-fn append(draft: &mut Draft<'_>, bucket: BucketId, mut feed: Feed, change: Change) {
+fn append(draft: &mut Draft<'_>, bucket: &Bucket, mut feed: Feed, change: Change) {
+    if Era::is_used_by(bucket) {
+        timeline::extend(draft);
+    }
+
     let (id, extent) = (change.id, &mut feed.extent);
     draft.recorded += 1;
     if extent.stored.rows == 0 {
         (extent.first, extent.first_ms) = (id.index, change.time_ms);
     }
-    let row = draft.put_measured(key::feed::change(bucket, id), &StoredChange { ordinal: extent.recorded, change });
+    let row = draft.put_measured(key::feed::change(bucket.id, id), &StoredChange { ordinal: extent.recorded, change });
     (extent.last, extent.recorded, extent.stored) = (id.index, extent.recorded + 1, extent.stored.plus(row));
-    draft.put_feed(bucket, feed);
+    draft.put_feed(bucket.id, feed);
 }
 
 /// Brings a feed in line with a bucket that is about to be installed. New readers start at this entry.

@@ -11,6 +11,8 @@ use crate::index::key::{self, Table};
 use crate::index::site::TermRecord;
 
 pub fn resume(draft: &mut Draft<'_>) -> Result<CommandOutcome, IndexError> {
+    super::timeline::resume(draft);
+
     let now_ms = draft.place.now_ms;
     let record = draft.term();
     // The members that are behind the term get their resumption when they are settled.

@@ -9,12 +9,13 @@ use holdfast_wire::migration::MigrationStage;
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::remote::{Remote, RemoteBucket, RemoteRefusal};
 use holdfast_wire::replication::{
-    AnnouncementStamp, Era, PassCause, ReplicationChange, ReplicationLink, ReplicationPass, ReplicationProgress,
-    ReplicationRefusal, SiteAnnouncement, SiteId, SiteReport, SiteRole,
+    AnnouncementStamp, Era, PairScope, PassCause, ReplicationChange, ReplicationLink, ReplicationPass,
+    ReplicationProgress, ReplicationRefusal, SiteAnnouncement, SiteId, SiteReport, SiteRole,
 };
 use holdfast_wire::request::RootRefusal;
 use holdfast_wire::site::{SiteMember, TermStamp};
 
+use super::witness;
 use crate::index::IndexError;
 use crate::index::apply::{Draft, feed};
 use crate::index::command::CommandOutcome;
@@ -48,6 +49,9 @@ pub fn change(draft: &mut Draft<'_>, id: BucketId, change: ReplicationChange) ->
             decide(draft, bucket, stored, change)
         }
     };
+    if changed.as_ref().is_ok_and(|bucket| SiteRole::of(bucket).is_none()) {
+        witness::clear(draft, PairScope::Bucket(id))?;
+    }
     Ok(changed.map_or_else(CommandOutcome::RootRefused, CommandOutcome::Bucket))
 }
 

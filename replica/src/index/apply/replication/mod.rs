@@ -1,5 +1,6 @@
 //! Replication. This file enforces a bucket's role in a shard, [`standby`] applies a primary's versions, and [`marks`]
-//! rejects late ones. [`history`] exposes rollbacks. [`link`], [`switch`] and [`site`] are the root group's part.
+//! rejects late ones. [`timeline`] and [`history`] expose rollbacks. [`link`], [`switch`], [`site`] and [`witness`]
+//! are the root group's part.
 
 pub mod history;
 pub mod link;
@@ -9,6 +10,8 @@ pub mod site;
 pub mod standby;
 mod switch;
 pub mod term;
+pub mod timeline;
+pub mod witness;
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::feed::PAGE_MAX;

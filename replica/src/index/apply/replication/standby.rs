@@ -19,7 +19,7 @@ use holdfast_wire::replication::{
 };
 use holdfast_wire::request::{Refusal, WriteOutcome};
 
-use super::{done, marks};
+use super::{done, marks, timeline};
 use crate::index::apply::object::{stored, take_body};
 use crate::index::apply::version::{self, LocatedVersion};
 use crate::index::apply::{ApplyError, Draft, copy, feed, held, history, lock, multipart, undelete};
@@ -47,6 +47,7 @@ pub(in crate::index::apply) fn apply(
     }
     check_sender(bucket, &write)?;
     marks::advance(draft, &write)?;
+    timeline::extend(draft);
     let mut key = StandbyKey { draft, bucket, key: &write.key };
     let newest = match write.step {
         ReplicaStep::Newest(version) => version.map(|version| key.store(version)).transpose()?,

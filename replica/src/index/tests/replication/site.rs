@@ -4,6 +4,7 @@
 mod adoption;
 mod pages;
 mod roles;
+mod witness;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

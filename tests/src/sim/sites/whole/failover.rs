@@ -114,5 +114,9 @@ impl WholeSiteOperator {
         let promote = || async { self.context.site(side).whole.promote(force).await.map_err(text) };
         self.context.until(&format!("promote {side:?}"), promote).await;
         self.context.with_log(|log| log.primary = side);
+        if force {
+            let release = || async { self.context.site(side).whole.end_holds(None).await.map_err(text) };
+            self.context.until(&format!("release the buckets of {side:?}"), release).await;
+        }
     }
 }

@@ -6,6 +6,7 @@ mod replication;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use holdfast_cluster::router::RouteError;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::feed::Change;
 use holdfast_wire::id::ClusterId;
@@ -54,4 +55,9 @@ pub trait Outlet: Sized + Send + Sync {
         cluster: ClusterId,
         rules: &'a Self::Rules,
     ) -> BoxFuture<'a, SendResult>;
+
+    /// Must succeed before the changes that were confirmed so far leave the backlog.
+    fn store_receipts(&self) -> BoxFuture<'_, Result<(), RouteError>> {
+        Box::pin(async { Ok(()) })
+    }
 }

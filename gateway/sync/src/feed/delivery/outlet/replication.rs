@@ -120,15 +120,20 @@ impl Outlet for ReplicationOutlet<'_> {
             Ok(receipt)
         })
     }
+
+    fn store_receipts(&self) -> BoxFuture<'_, Result<(), RouteError>> {
+        Box::pin(self.replicator.store_positions())
+    }
 }
 
 impl From<ReplicationError> for SendError {
     fn from(error: ReplicationError) -> Self {
         let fault = match &error {
             ReplicationError::Unsendable(_) => SendFault::Change,
-            ReplicationError::Refused(_) | ReplicationError::PartnerAhead | ReplicationError::AwaitsSettings => {
-                SendFault::Outage
-            }
+            ReplicationError::Refused(_)
+            | ReplicationError::PartnerAhead
+            | ReplicationError::AwaitsSettings
+            | ReplicationError::Held => SendFault::Outage,
             ReplicationError::Partner(refusal) => partner_fault(refusal),
             ReplicationError::Store(error) => store_fault(error),
         };

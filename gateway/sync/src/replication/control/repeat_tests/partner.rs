@@ -49,7 +49,9 @@ async fn respond_as_partner(
     };
     let response = match request.call {
         PartnerCall::Probe | PartnerCall::Announce(_) => PartnerResponse::Report(report),
-        PartnerCall::Recall => PartnerResponse::Recalled { report, heard_ms: None, heard_revision: None },
+        PartnerCall::Recall => {
+            PartnerResponse::Recalled { report, heard_ms: None, heard_revision: None, witnessed: Default::default() }
+        }
         PartnerCall::Records { .. } => PartnerResponse::Records(RecordPage::default()),
         other => panic!("unexpected call: {other:?}"),
     };

@@ -6,11 +6,12 @@ use std::sync::Arc;
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::id::{BucketId, ClusterId};
 use holdfast_wire::remote::RemoteBucket;
-use holdfast_wire::replication::{Era, PassCause, ReplicationLink, ReplicationRefusal, SiteId, SiteRole};
+use holdfast_wire::replication::{Era, PairScope, PassCause, ReplicationLink, ReplicationRefusal, SiteId, SiteRole};
 use holdfast_wire::request::RootRefusal;
 use holdfast_wire::site::{SiteMember, UnpairedReason};
 
 use super::super::link::LinkedBucket;
+use super::super::witness;
 use super::{Decision, LinkedSite, SiteError};
 use crate::index::apply::feed::extension::retired_era;
 use crate::index::key::{self, Table};
@@ -88,6 +89,9 @@ impl LinkedSite<'_, '_> {
         self.touch();
         let (remote, key, era) = (self.link.remote.clone(), self.link.key.clone(), self.link.era);
         let is_paired = SiteRole::of(bucket).is_some();
+        if is_paired {
+            witness::clear(self.draft, PairScope::Bucket(bucket.id))?;
+        }
         // The first pairing continues the eras of a deleted predecessor, so that sequencers rise at both sites.
         let retired = retired_era(self.draft, &bucket.name)?.filter(|_| !Era::is_used_by(bucket));
         let term = self.term();

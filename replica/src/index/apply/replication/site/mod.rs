@@ -3,6 +3,7 @@
 
 mod adopt;
 pub mod guard;
+mod holds;
 mod members;
 mod pages;
 mod report;
@@ -12,13 +13,14 @@ mod term;
 use holdfast_wire::id::ClusterId;
 use holdfast_wire::identity::{AccessKey, IdentityChange, IdentityRefusal};
 use holdfast_wire::remote::{Remote, RemoteRefusal};
-use holdfast_wire::replication::{Era, SiteRole};
+use holdfast_wire::replication::{Era, PairScope, SiteRole};
 use holdfast_wire::request::RootRefusal;
 use holdfast_wire::site::{
     PATTERNS_MAX, SiteChange, SiteCheckState, SiteConfirmation, SiteJobLease, SiteLink, SitePeer, SiteProgress,
     SiteRefusal, SiteScope,
 };
 
+use super::witness;
 use crate::index::IndexError;
 use crate::index::apply::Draft;
 use crate::index::command::CommandOutcome;
@@ -108,6 +110,7 @@ fn decide(draft: &mut Draft<'_>, change: SiteChange) -> Decision {
         SiteChange::Hear { from, version, read_ms } => site.hear(from, version, read_ms),
         SiteChange::Adopt(adoption) => site.adopt(*adoption),
         SiteChange::Release { from, complete_ms } => site.release(from, &complete_ms),
+        SiteChange::EndHolds(names) => site.end_holds(names),
         SiteChange::BeginDemote => site.begin_demote(),
         SiteChange::CancelDemote { until_ms } => site.cancel_demote(until_ms),
         SiteChange::EndDemote { until_ms } => site.end_demote(until_ms),
@@ -230,10 +233,12 @@ impl<'d, 'a> LinkedSite<'d, 'a> {
         if !self.link.takes_changes() && !force {
             return Err(SiteRefusal::Role(self.link.role).into());
         }
+        self.require_no_holds()?;
         for (bucket, _) in self.members() {
             self.unpair(&bucket, force)?;
         }
         self.clear_stage()?;
+        witness::clear(self.draft, PairScope::Site)?;
         self.draft.put_site_progress(SiteProgress::default());
         self.draft.put_site(None);
         Ok(())

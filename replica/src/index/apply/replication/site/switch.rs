@@ -91,6 +91,7 @@ impl LinkedSite<'_, '_> {
 
     pub(super) fn begin_demote(&mut self) -> Decision {
         self.require(&[SiteRole::Primary])?;
+        self.require_no_holds()?;
         // The other site would take over without these records, and then remove them here.
         if !self.progress.is_paged
             && let Some(text) = self.link.scope.withheld(self.draft.identities())
@@ -204,7 +205,9 @@ impl LinkedSite<'_, '_> {
         (link.complete_ms, link.partner_report, link.wants_snapshot) = (granted.then_some(now_ms), None, false);
         link.blocked.clear();
         link.skipped_keys.clear();
-        link.held.clear();
+        if granted || !self.keeps_holds() {
+            self.link.held.clear();
+        }
         if let Some(step) = self.common_step(to).filter(|_| granted) {
             self.promote_by_term(step);
             self.pair_all()?;

@@ -1,0 +1,78 @@
+//! Compares the [timelines](holdfast_wire::replication::TimelinePosition) of two sites once for all members, at a cost
+//! that depends only on the number of shards.
+
+use std::time::Duration;
+
+use holdfast_wire::placement::HashRange;
+use holdfast_wire::replication::{PairScope, TimelineVerdict, WitnessChange, WitnessedPositions};
+use holdfast_wire::site::{SiteChange, SiteLink};
+
+use super::protocol::{SiteAnswer, SiteCall};
+use super::{BACKLOG_TIMEOUT, SiteError, SiteReplicator, holds};
+
+impl SiteReplicator {
+    /// Fences this site if it has lost changes that its standby has received, and returns the link afterwards.
+    pub(super) async fn fence_if_rolled_back(&self, link: SiteLink) -> Result<SiteLink, SiteError> {
+        if !self.has_lost_changes(&link, holds::BACKLOG_TIMEOUT).await? {
+            return Ok(link);
+        }
+
+        tracing::error!("the standby has received changes that this site has lost; fencing this site");
+        // No site has stored this time.
+        self.transition(SiteChange::Recall { era: link.era, heard_ms: u64::MAX }).await
+    }
+
+    /// Whether the standby is known to have every change that left the backlogs before the call. An empty backlog
+    /// proves nothing without that. Begins passes if it has lost one.
+    pub(super) async fn confirm_standby(&self, link: &SiteLink, within: Duration) -> Result<bool, SiteError> {
+        let Some(witnessed) = self.router().witnessed(PairScope::Site).await? else { return Ok(true) };
+        let pairing = witnessed.pairing;
+        let positions = match Box::pin(self.find_lost_at_partner(link, witnessed, within)).await? {
+            TimelineVerdict::Lost(positions) => positions,
+            verdict => return Ok(verdict == TimelineVerdict::Intact),
+        };
+
+        Box::pin(self.repair_rollback(link, pairing.partner)).await?;
+        self.router().witness(WitnessChange::Forget(WitnessedPositions { pairing, positions })).await?;
+        Ok(false)
+    }
+
+    /// Whether one of two standbys has lost changes since the handover.
+    pub(super) async fn is_handover_undone(&self, link: &SiteLink) -> Result<bool, SiteError> {
+        let Some(witnessed) = self.router().witnessed(PairScope::Site).await? else { return Ok(false) };
+        let at_partner = self.find_lost_at_partner(link, witnessed, BACKLOG_TIMEOUT).await?;
+        Ok(matches!(at_partner, TimelineVerdict::Lost(_)) || self.has_lost_changes(link, BACKLOG_TIMEOUT).await?)
+    }
+
+    async fn has_lost_changes(&self, link: &SiteLink, within: Duration) -> Result<bool, SiteError> {
+        let witnessed = match self.partner(&link.remote).await?.call_if_known(SiteCall::Witnessed).await? {
+            Some(SiteAnswer::Witnessed(witnessed)) => witnessed,
+            Some(_) => return Err(SiteError::unexpected_response()),
+            None => None,
+        };
+
+        let verdict = self.replicator.find_own_losses(witnessed.as_ref(), link.era, HashRange::ALL, within).await;
+        Ok(matches!(verdict, TimelineVerdict::Lost(_)))
+    }
+
+    async fn find_lost_at_partner(
+        &self,
+        link: &SiteLink,
+        WitnessedPositions { pairing, positions }: WitnessedPositions,
+        within: Duration,
+    ) -> Result<TimelineVerdict, SiteError> {
+        if positions.is_empty() {
+            return Ok(TimelineVerdict::Intact);
+        }
+
+        let call = SiteCall::FindLost { positions: positions.clone(), within };
+        match self.partner(&link.remote).await?.call(call).await {
+            Ok((report, _)) if report.cluster != pairing.partner => Ok(TimelineVerdict::Unknown),
+            Ok((_, SiteAnswer::Verdict(verdict))) => Ok(verdict),
+            Ok(_) => Err(SiteError::unexpected_response()),
+            // Only older volumes let it run an older release again.
+            Err(SiteError::Unreadable(_)) => Ok(TimelineVerdict::Lost(positions)),
+            Err(error) => Err(error),
+        }
+    }
+}
