@@ -102,3 +102,7 @@ pub const GATEWAY_FRAGMENTS_FORMAT: u8 = 5;
 pub const EXPIRY_PAUSE_FORMAT: u8 = 6;
 /// A history records earlier ACLs and tags and the setbacks of the clock, and its changes count toward the usage.
 pub const HISTORY_DETAIL_FORMAT: u8 = 6;
+/// A shard keeps a [timeline](crate::replication::TimelinePosition), and the root group the other site's positions.
+pub const TIMELINE_FORMAT: u8 = 6;
+/// The [holds](crate::site::SiteLink::held) of a site outlast a forced promotion.
+pub const LASTING_HOLDS_FORMAT: u8 = 6;

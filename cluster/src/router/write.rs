@@ -9,6 +9,7 @@ use holdfast_wire::feed::Actor;
 use holdfast_wire::id::{BucketId, GroupId, ObjectKey, RequestId};
 use holdfast_wire::object::NewBody;
 use holdfast_wire::placement;
+use holdfast_wire::replication::TimelinePosition;
 use holdfast_wire::request::{ObjectPin, Refusal, Request, Response, TrailingField, Write, WriteOutcome, WriteRequest};
 use tokio::time::Instant;
 
@@ -38,6 +39,7 @@ pub(super) struct RequestOutcome {
     pub repeated: bool,
     unused_blob: bool,
     is_repeat: bool,
+    position: Option<Box<TimelinePosition>>,
 }
 
 impl RouterCore {
@@ -58,9 +60,14 @@ impl RouterCore {
             };
             let LeaderResponse { group, response, repeated } = self.lead(lead, &build).await?;
             let is_repeat = matches!(response, Response::WrittenOnce { is_repeat: TrailingField(Some(true)), .. });
+            let mut position = None;
             let (mut outcome, ack, unused_blob, is_older) = match response {
                 Response::Written { outcome, ack } => (outcome, ack, false, request.is_of_client()),
                 Response::WrittenOnce { outcome, ack, unused_blob, .. } => (outcome, ack, unused_blob, false),
+                Response::Replicated { outcome, ack, position: end } => {
+                    position = Some(end);
+                    (outcome, ack, false, false)
+                }
                 other => return Err(self.unexpected_response(&other)),
             };
             for refusal in outcome.refusals_mut() {
@@ -71,7 +78,7 @@ impl RouterCore {
             }
             // An older leader would return this refusal for every retry of the client.
             if !(is_older && outcome.is_temporary() && shard(&self.view()) == Some(group)) {
-                return Ok(RequestOutcome { outcome, ack, group, repeated, unused_blob, is_repeat });
+                return Ok(RequestOutcome { outcome, ack, group, repeated, unused_blob, is_repeat, position });
             }
             if repeated {
                 return Err(self.unknown("an older leader refused the write after an unanswered attempt"));
@@ -154,6 +161,7 @@ impl RouterCore {
                         ack: done.ack,
                         unused_blob: done.unused_blob,
                         is_repeat: done.is_repeat,
+                        position: done.position,
                     });
                 }
             }

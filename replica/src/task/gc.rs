@@ -273,7 +273,8 @@ impl GarbageCollector {
         let until = Instant::now() + PURGE_TIME_BUDGET;
         let mut setbacks = group.index().unrecorded_setbacks(now_ms).map_err(|error| error.to_string())?;
         loop {
-            let mut due = if group.index().is_expiry_paused() { Vec::new() } else { group.index().due_histories(now_ms) };
+            let mut due =
+                if group.index().is_expiry_paused() { Vec::new() } else { group.index().due_histories(now_ms) };
             due.append(&mut setbacks);
             if due.is_empty() {
                 return Ok(());

@@ -31,7 +31,9 @@ use crate::identity::{Identities, IdentityUpdate};
 use crate::migration::{KeyStates, Migration};
 use crate::object::{Object, Part, Upload};
 use crate::remote::Remotes;
-use crate::replication::{DatedRecords, KeyView, ReplicationProgress, VersionDelivery};
+use crate::replication::{
+    DatedRecords, KeyView, ReplicationProgress, TimelinePosition, VersionDelivery, WitnessedPositions,
+};
 use crate::site::{SiteLink, SiteReading, SiteSettings};
 pub use crate::trailing::{OmittedField, TrailingField};
 use crate::usage::BucketUsage;
@@ -227,4 +229,8 @@ pub enum Response {
     Expiry(ExpirySwitch),
     /// To [`Read::Overdue`].
     Overdue(ShardOverdue),
+    /// To [`Write::Replicate`] in a shard that has a timeline. The position includes the write.
+    Replicated { outcome: WriteOutcome, ack: AckMode, position: Box<TimelinePosition> },
+    /// To [`RootRequest::Witnessed`]; `None` if the scope has no partner.
+    Witnessed(Option<Box<WitnessedPositions>>),
 }
