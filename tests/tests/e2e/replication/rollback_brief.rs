@@ -24,9 +24,7 @@ fn retain_until(year: u32) -> Call {
 }
 
 fn rename(from: &str) -> Call {
-    put(RENAMED, "dir/target", "")
-        .query("renameObject", "")
-        .header("x-amz-rename-source", &format!("/{RENAMED}/{from}"))
+    put(RENAMED, "dir/target", "").query("renameObject", "").header("x-amz-rename-source", from)
 }
 
 async fn pair(sites: &Sites, bucket: &str) -> Test {
