@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use clap::{Args, Subcommand, value_parser};
 use holdfast_replica::file::RealFiles;
+use holdfast_wire::format::EXPIRY_PAUSE_FORMAT;
 use holdfast_wire::seam::Seams;
 use time::OffsetDateTime;
 use time::macros::format_description;
@@ -283,7 +284,8 @@ fn summary(restored: &Restored, (name, data, address): &(String, PathBuf, String
     };
     format!(
         "restored {} of cluster {}: {} groups, {} blobs of {} bytes, all verified\n{skipped}{}{} is now node {name} \
-         ({address}) of a new cluster: start it first, and then the other nodes on empty directories\n{}\n",
+         ({address}) of a new cluster: start it first, and then the other nodes on empty directories\n\
+         its nodes and gateways need a release with data format {EXPIRY_PAUSE_FORMAT}, whichever made the backup\n{}\n",
         restored.name,
         restored.from_cluster,
         restored.groups,

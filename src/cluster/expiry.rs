@@ -7,6 +7,7 @@ use holdfast_wire::id::{GroupId, RequestId};
 use holdfast_wire::request::{Response, RootRequest};
 use tokio::time::{Instant, timeout};
 
+use super::status::expiry::ExpiryState;
 use super::{Cluster, OperationError, READ_TIMEOUT};
 
 /// An election in the root group must not delay the status for long.
@@ -15,13 +16,19 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 impl Cluster {
     /// Whether the last sample shows a pause.
     pub fn is_expiry_paused(&self) -> bool {
-        self.expiry.lock().is_some_and(|switch| switch.pause.is_some())
+        self.expiry.lock().as_ref().is_some_and(|expiry| expiry.state == ExpiryState::Paused)
     }
 
-    /// Renews the sample. If the root group does not respond, the switch counts as unknown.
+    /// Renews the sample. If the root group does not respond, the last one stays, marked as stale.
     pub async fn refresh_expiry(&self) {
         let read = timeout(STATUS_TIMEOUT, self.read_expiry()).await;
-        *self.expiry.lock() = read.ok().and_then(Result::ok);
+
+        let mut sample = self.expiry.lock();
+        if let Ok(Ok(switch)) = read {
+            *sample = Some(switch.into());
+        } else if let Some(last) = sample.as_mut() {
+            last.stale = true;
+        }
     }
 
     pub async fn read_expiry(&self) -> Result<ExpirySwitch, OperationError> {
@@ -37,7 +44,7 @@ impl Cluster {
             return Err(OperationError::UnexpectedResponse);
         };
 
-        *self.expiry.lock() = Some(switch);
+        *self.expiry.lock() = Some(switch.into());
         Ok(switch)
     }
 }

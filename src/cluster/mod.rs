@@ -23,7 +23,6 @@ use holdfast_cluster::router::{RequestModes, RouteError, Router, RouterOptions};
 use holdfast_gateway_store::remote::RemoteRegistry;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::error::CallError;
-use holdfast_wire::expiry::ExpirySwitch;
 use holdfast_wire::heartbeat::ClusterView;
 use holdfast_wire::id::{BucketId, GroupId, NodeId, ObjectKey};
 use holdfast_wire::request::{Read, Refusal, Request, Response, RootRequest, Write, WriteOutcome};
@@ -38,6 +37,7 @@ use tokio::time::Instant;
 
 pub use self::error::{OperationError, RemovalRisk};
 use self::key_check::KeyCheck;
+use self::status::expiry::ExpiryView;
 use self::status::history::StatusHistory;
 use self::status::storage::StorageSample;
 use self::status::{ClusterStatus, Health};
@@ -57,8 +57,8 @@ pub struct Cluster {
     clock: Arc<dyn Clock>,
     since: Arc<Mutex<StatusHistory>>,
     storage: Arc<Mutex<StorageSample>>,
-    /// `None` while the switch is unknown.
-    expiry: Arc<Mutex<Option<ExpirySwitch>>>,
+    /// `None` until the switch has been read.
+    expiry: Arc<Mutex<Option<ExpiryView>>>,
     /// The remotes that this process's gateway uses.
     remotes: Option<Arc<RemoteRegistry>>,
     /// The failing remotes that hold no bucket's objects, such as destinations of replication. The cluster serves every
@@ -108,8 +108,8 @@ impl Cluster {
         let view = self.view()?;
         let mut status = ClusterStatus::seen(&view, &mut self.since.lock(), self.clock.unix_millis());
         status.add_storage(&self.storage.lock());
-        if let Some(switch) = *self.expiry.lock() {
-            status.add_expiry(switch);
+        if let Some(expiry) = self.expiry.lock().clone() {
+            status.add_expiry(expiry);
         }
         for (name, trouble) in self.remotes.iter().flat_map(|remotes| remotes.errors()) {
             if !self.dispensable.lock().contains(&name) {

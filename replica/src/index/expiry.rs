@@ -1,15 +1,19 @@
 //! The pause of expiry in one group, and a count of what it holds back.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
+use holdfast_wire::bucket::Bucket;
 use holdfast_wire::due::DueKind;
 use holdfast_wire::expiry::{ExpiryPause, ExpirySwitch, Overdue, PauseCause, ShardOverdue};
 use holdfast_wire::format::EXPIRY_PAUSE_FORMAT;
 use holdfast_wire::id::BucketId;
+use holdfast_wire::replication::SiteRole;
 
 use super::command::Command;
 use super::engine::KeySpace;
 use super::key::{self, ExpiryKey, Table};
+use super::record::Reindex;
 use super::rows::GroupRows;
 use super::{Index, IndexError, IndexReader, Usage, apply, due, history};
 
@@ -27,10 +31,18 @@ impl Index {
     /// Pauses expiry in a group of a new cluster, and raises the group to the format that this needs. No group may be
     /// running on the index. It is not durable yet on return.
     pub fn begin_paused(&self, cause: PauseCause, now_ms: u64) -> Result<(), IndexError> {
+        let buckets = self.buckets_with_rules();
         self.edit(now_ms, |draft| {
             if draft.format() < EXPIRY_PAUSE_FORMAT {
                 apply::apply(draft, Command::raising_to(EXPIRY_PAUSE_FORMAT))?;
                 draft.need(EXPIRY_PAUSE_FORMAT);
+            }
+
+            // A former standby has no expiry rows, and neither its fence nor a promotion would create them.
+            for home in
+                buckets.iter().filter(|home| matches!(SiteRole::of(home), Some(SiteRole::Standby | SiteRole::Fenced)))
+            {
+                draft.put(key::bucket(Table::Reindex, home.id), &Reindex::default());
             }
 
             let pause = Some(ExpiryPause { cause, since_ms: now_ms });
@@ -90,20 +102,26 @@ impl Index {
         Ok(true)
     }
 
-    /// Names the buckets whose expiry rows were not all read, or do not all exist yet.
+    /// Names the buckets whose expiry rows were not all read, or do not all exist yet, as in a standby or a migration.
     fn mark_uncounted(
         &self,
         reader: &IndexReader,
         is_complete: bool,
         buckets: &mut OverdueBuckets,
     ) -> Result<(), IndexError> {
-        for used in self.usages().into_iter().filter(|used| used.usage != Usage::default()) {
-            let has_rules = self.bucket(used.bucket).is_some_and(|home| apply::rules_in_force(&home).is_some());
-            if has_rules && (!is_complete || reader.indexing(used.bucket)?) {
-                buckets.entry(used.bucket).or_default().is_partial = true;
+        for home in self.buckets_with_rules() {
+            let is_suspended = apply::rules_in_force(&home).is_none();
+            if !is_complete || is_suspended || reader.indexing(home.id)? {
+                buckets.entry(home.id).or_default().is_partial = true;
             }
         }
         Ok(())
+    }
+
+    /// The buckets that have lifecycle rules, and contents in this shard.
+    fn buckets_with_rules(&self) -> Vec<Arc<Bucket>> {
+        let used = self.usages().into_iter().filter(|used| used.usage != Usage::default());
+        used.filter_map(|used| self.bucket(used.bucket)).filter(|home| home.configuration.lifecycle.is_some()).collect()
     }
 }
 

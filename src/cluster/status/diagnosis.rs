@@ -17,6 +17,8 @@ const AMPLE_DISK_BYTES: u64 = 512 << 20;
 const SLOW_SYNC_US: u32 = holdfast_replica::log::SLOW_P99_US as u32;
 
 const INDEX_DISK: &str = "index disk";
+pub(super) const FULL_DISK_ADVICE: &str =
+    "free disk space: delete objects (deletes still work), expand the disks, or add nodes";
 
 /// The name of each of a node's disks in a message, and its free and total bytes.
 fn disks_of(load: &NodeLoad) -> Vec<(&'static str, u64, u64)> {
@@ -192,7 +194,7 @@ impl ClusterStatus {
             some => (Health::Unavailable, format!("{what} in {} since {since} ({disks})", some.join(", "))),
         };
         self.problem(health, text);
-        self.todo("free disk space: delete objects (deletes still work), expand the disks, or add nodes");
+        self.todo(FULL_DISK_ADVICE);
     }
 
     fn diagnose_group(&mut self, group: &RaftGroupView) {

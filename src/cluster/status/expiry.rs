@@ -4,6 +4,7 @@ use holdfast_wire::expiry::ExpirySwitch;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::diagnosis::FULL_DISK_ADVICE;
 use super::{ClusterStatus, Health};
 use crate::text::timestamp;
 
@@ -15,6 +16,8 @@ pub struct ExpiryView {
     pub cause: Option<String>,
     /// When the pause began, in RFC 3339.
     pub since: Option<String>,
+    /// Whether this is only the last known state, because the root group has not responded.
+    pub stale: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -40,6 +43,7 @@ impl From<ExpirySwitch> for ExpiryView {
             state,
             cause: pause.map(|pause| pause.cause.as_str().to_owned()),
             since: pause.map(|pause| timestamp::format(pause.since_ms)),
+            stale: false,
         }
     }
 }
@@ -58,17 +62,23 @@ impl ExpiryView {
                 self.since.as_deref().unwrap_or_default()
             ),
         };
-        format!("expiry and history trimming are {state}")
+        let verb = if self.stale { "were last known to be" } else { "are" };
+        format!("expiry and history trimming {verb} {state}")
     }
 }
 
 impl ClusterStatus {
-    pub fn add_expiry(&mut self, switch: ExpirySwitch) {
-        let expiry = ExpiryView::from(switch);
+    pub fn add_expiry(&mut self, expiry: ExpiryView) {
         match expiry.state {
             ExpiryState::Running => {}
             ExpiryState::Pausing => self.problem(Health::Ok, expiry.describe()),
-            ExpiryState::Paused => self.todo(expiry.describe()),
+            ExpiryState::Paused => {
+                if let Some(advice) = self.todo.iter_mut().find(|advice| *advice == FULL_DISK_ADVICE) {
+                    *advice = "free disk space: expand the disks, add nodes, or resume expiry".to_owned();
+                }
+                // It comes first, because it qualifies all other advice to delete something.
+                self.todo.insert(0, expiry.describe());
+            }
             ExpiryState::Resuming => self.doing(expiry.describe()),
         }
         self.expiry = Some(expiry);
@@ -87,7 +97,7 @@ mod tests {
         let status = |is_pending| {
             let pause = Some(ExpiryPause { cause: PauseCause::Operator, since_ms: 0 });
             let mut status = ClusterStatus::of(&healthy());
-            status.add_expiry(ExpirySwitch { revision: 7, pause, is_pending });
+            status.add_expiry(ExpirySwitch { revision: 7, pause, is_pending }.into());
             status
         };
 
@@ -96,5 +106,17 @@ mod tests {
 
         let paused = status(false);
         assert!(paused.problems.is_empty() && paused.todo[0].contains("`holdfast lifecycle resume`"), "{paused:?}");
+    }
+
+    #[test]
+    fn a_paused_cluster_with_a_full_disk_is_not_advised_to_delete() {
+        let mut view = healthy();
+        view.heartbeats[0].0.full = true;
+        let mut status = ClusterStatus::of(&view);
+        assert!(status.todo.concat().contains("delete objects"));
+
+        let pause = Some(ExpiryPause { cause: PauseCause::Restore, since_ms: 0 });
+        status.add_expiry(ExpirySwitch { pause, ..ExpirySwitch::default() }.into());
+        assert!(!status.todo.concat().contains("delete objects"), "{:?}", status.todo);
     }
 }

@@ -115,7 +115,7 @@ pub struct ClusterStatus {
     /// Erasure coding and disk usage. Absent until the root group has reported whether erasure coding is on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<StorageStatus>,
-    /// Whether expiry is paused. Absent while the root group does not respond.
+    /// Whether expiry is paused. Absent until the root group has reported that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expiry: Option<ExpiryView>,
     /// The objects whose data the responding nodes can neither supply nor rebuild: about 100 at most for each shard.

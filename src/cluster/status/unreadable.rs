@@ -14,7 +14,8 @@ const NAMED: usize = 10;
 const LOST_ADVICE: &str = "if the disk of a removed or replaced node still exists, start that node on it: the cluster \
     fetches what it lacks from there. Otherwise upload the lost objects again from a backup, or delete them (in a \
     versioned bucket, delete the lost versions). `holdfast scrub status` lists them, and they stay listed for \
-    `undelete-minutes`, or for as long as the bucket's history keeps them. A version under Object Lock cannot be \
+    `undelete-minutes`, or for as long as the bucket's history or a pause of expiry keeps them. \
+    A version under Object Lock cannot be \
     deleted while it is locked: upload it again as a new version, and delete the lost one when its retention and legal \
     hold have ended. The rest of their shards is repaired, moved and decoded as usual";
 

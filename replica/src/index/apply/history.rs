@@ -32,7 +32,7 @@ pub fn configure(draft: &mut Draft<'_>, bucket: BucketId, window: Option<History
     let now_ms = draft.place.now_ms;
     if before.keep_ms.is_none() {
         history.horizon_ms = before.horizon_ms.max(before.latest_ms).max(now_ms);
-    } else if history.keep_ms.is_some() && history.keep_ms < before.keep_ms {
+    } else if history.keep_ms.is_some() && history.keep_ms < before.keep_ms && draft.expiry().pause.is_none() {
         history.horizon_ms = history.cutoff_ms(now_ms);
     }
     draft.put_history(bucket, Some(history));

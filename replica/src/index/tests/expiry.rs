@@ -91,3 +91,14 @@ fn the_preview_counts_what_is_overdue_and_names_a_bucket_that_it_has_not_reached
     assert_eq!(overdue(3 * DAY_MS, 0), Some(Overdue { is_partial: true, ..Overdue::default() }));
     assert!(overdue(LATER_MS, 4).unwrap().is_partial, "the history has five rows");
 }
+
+#[test]
+fn a_shorter_window_that_arrives_during_a_pause_leaves_the_history_in_reach() {
+    let (index, mut log) = paused_shard();
+    let mut shortened = (*index.bucket(BUCKET).unwrap()).clone();
+    shortened.revision += 1;
+    shortened.configuration.relations.history = Some(HistoryWindow { days: 1, day_ms: DAY_MS });
+
+    log.apply(&index, LATER_MS, Command::InstallBucket(shortened));
+    assert_eq!(history::plan(&index, history::to(5)).map(|steps| steps.len()), Ok(2));
+}

@@ -80,6 +80,7 @@ pub(in crate::node) async fn run(factory: &HostFactory, log: &Log, blobs: &BlobS
     stamp.set(NodeIdentity::joined(plan.cluster, id, config.name.clone()))?;
     tracing::info!(cluster = %plan.cluster, node = %id, "finished the restore; starting as a member of the new cluster");
     tracing::warn!("{PAUSE_NOTICE}");
+    tracing::info!(format = format.version(), "releases with an older data format cannot connect to the new cluster");
     target::clean_up(&**files, config)
 }
 

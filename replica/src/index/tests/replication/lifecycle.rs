@@ -1,6 +1,7 @@
 //! Expiry waits for delivery, and a standby has the times from which lifecycle rules count.
 
 use holdfast_wire::configuration::{Document, Versioning};
+use holdfast_wire::expiry::PauseCause;
 use holdfast_wire::feed::ChangeKind;
 use holdfast_wire::format::LIFECYCLE_FORMAT;
 use holdfast_wire::id::VersionId;
@@ -182,4 +183,28 @@ fn an_expiry_with_suspended_versioning_names_the_null_version_that_it_replaces()
     let (change, _) = side.index.reader().backlog(BUCKET, READER, 0, 9).unwrap().unwrap().changes.remove(0);
     assert!(!etag.is_empty());
     assert_eq!((change.kind, change.etag), (ChangeKind::ExpiredCovered, etag));
+}
+
+/// A standby with one object that its rules would expire.
+fn standby_with_rules() -> Side {
+    let (mut east, mut west) = Side::pair(Versioning::Off);
+    let rules = Side::expiring(Versioning::Off).home.configuration.lifecycle;
+    west.install(|home| home.configuration.lifecycle = rules);
+
+    let version = east.put("a", "body");
+    west.receive(east.steps("a", version)).unwrap();
+    west
+}
+
+#[test]
+fn the_preview_of_a_pause_names_a_bucket_whose_rules_are_suspended() {
+    let overdue = standby_with_rules().index.overdue(100_000, 10).unwrap();
+    assert!(overdue.buckets.get(&BUCKET).is_some_and(|bucket| bucket.is_partial), "{overdue:?}");
+}
+
+#[test]
+fn a_salvaged_standby_indexes_its_rules() {
+    let west = standby_with_rules();
+    west.index.begin_paused(PauseCause::Salvage, west.now_ms).unwrap();
+    assert!(west.index.reader().indexing(BUCKET).unwrap());
 }
