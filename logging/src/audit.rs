@@ -34,7 +34,13 @@ impl Appender {
     /// Looks up the end of the file each time, because another program may have appended to it or truncated it.
     fn append(&self, line: &[u8]) -> std::io::Result<()> {
         let file = self.0.lock();
-        file.write_all_at(line, file.len()?)
+        let end = file.len()?;
+
+        // A full disk may have left half a line.
+        let mut last = [0];
+        file.read_at(&mut last, end.saturating_sub(1))?;
+        let separator = if end == 0 || last == *b"\n" { "" } else { "\n" };
+        file.write_all_at(&[separator.as_bytes(), line].concat(), end)
     }
 }
 
@@ -167,9 +173,9 @@ mod tests {
         let path = Path::new("/logs/audit");
         let [one, other] = [(); 2].map(|()| AuditLog::open(&files, path).unwrap());
 
-        for (log, line) in [(&one, "first\n"), (&other, "second\n"), (&one, "third\n")] {
+        for (log, line) in [(&one, "first\n"), (&other, "sec"), (&one, "third\n")] {
             log.0.file.as_ref().unwrap().append(line.as_bytes()).unwrap();
         }
-        assert_eq!(files.read_whole(path).unwrap(), b"first\nsecond\nthird\n");
+        assert_eq!(files.read_whole(path).unwrap(), b"first\nsec\nthird\n");
     }
 }

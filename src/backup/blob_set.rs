@@ -51,7 +51,7 @@ impl ListedBlob {
 pub struct Window {
     /// The directory that has their files.
     pub directory: String,
-    ids: RangeInclusive<u128>,
+    pub ids: RangeInclusive<u128>,
     /// In the order of their IDs.
     pub blobs: Vec<ListedBlob>,
 }
@@ -151,12 +151,19 @@ impl<'a> BlobSet<'a> {
     }
 
     /// Deletes the scratch files. Any that stay are deleted by a later removal of backups.
-    pub async fn discard(self) {
+    pub async fn discard(mut self) {
+        self.clear().await;
+    }
+
+    /// Empties a set that has not been read yet. It is then usable even after an error.
+    pub async fn clear(&mut self) {
         if self.runs != [0; 256]
             && let Err(error) = remove_all(self.store, &self.scratch, |_| true).await
         {
             Stderr.line(format!("warning: failed to delete scratch files; `backup prune` deletes them: {error}"));
         }
+        self.runs = [0; 256];
+        self.buffer.clear();
     }
 
     /// Deletes the scratch files of commands that started before this time, and those of earlier releases.

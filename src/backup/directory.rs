@@ -66,10 +66,6 @@ impl DirectoryStore {
 /// Opens a file so that reads reach the device. Cached pages would hide its damage from a verification or a prune.
 fn open_uncached(files: &dyn Files, path: &Path) -> io::Result<Arc<dyn File>> {
     let file = files.open(path, OpenMode::Read)?;
-    // Only clean pages can be evicted, and the location may just have been copied here. Read-only media refuse the sync.
-    if let Err(error) = file.sync_data() {
-        tracing::debug!(path = %path.display(), %error, "failed to sync a file before reading it");
-    }
     file.forget_cached()?;
     Ok(file)
 }

@@ -24,7 +24,8 @@ pub async fn candidates(store: &dyn BackupStore) -> Result<BackupListing, Backup
 /// A backup has no claim if it is partly deleted, or from a release up to 0.2.0.
 pub async fn is_backup(store: &dyn BackupStore, listing: &BackupListing, name: &str) -> Result<bool, BackupError> {
     let Some(files) = listing.get(name) else { return Ok(false) };
-    if files.keys().any(|path| names::claimed_for(path).is_some()) {
+    let has_root_group = names::is_backup_name(name) && files.contains_key(&manifest::group_path(name, 0));
+    if has_root_group || files.keys().any(|path| names::claimed_for(path).is_some()) {
         return Ok(true);
     }
 

@@ -37,6 +37,7 @@ mod missing;
 mod names;
 mod order;
 mod origin;
+mod orphans;
 mod overlap;
 mod reader;
 mod remove;
@@ -106,6 +107,8 @@ pub enum BackupError {
     Removed(String),
     #[error("{0}: other commands keep changing the backups; try again")]
     Busy(String),
+    #[error("unreferenced files were kept, because they cannot be read to confirm that Holdfast wrote them: {0}")]
+    UnreadableOrphan(Box<BackupError>),
     /// Blobs that exist now may be deleted in a moment.
     #[error(
         "{0}: old backups are being removed by an earlier release; try again afterwards. If that command was killed, \

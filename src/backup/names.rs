@@ -7,6 +7,10 @@ use super::manifest;
 /// The directories below the root of a location.
 pub const DIRECTORIES: [&str; 6] = ["backups/", "blobs/", "damaged/", "deleting/", "scratch/", "spare/"];
 
+pub fn is_backup_name(name: &str) -> bool {
+    name.replace(|character: char| character.is_ascii_digit(), "0") == "0000-00-00T00-00-00Z"
+}
+
 /// Whether a backup's directory may have a file of this name.
 pub fn is_backup_file(name: &str) -> bool {
     matches!(name, "manifest.json" | "incomplete.json" | "missing")

@@ -48,9 +48,9 @@ fn is_managed_by_node(files: &dyn Files, path: &Path) -> bool {
     is_separate_blobs || is_in_data || is_bucket
 }
 
-/// A node writes the salt before its log, its blobs and its identity.
+/// A node that is being restored has no identity yet, and one that has lost its log may have no salt.
 fn is_data_directory(files: &dyn Files, path: &Path) -> bool {
-    has(files, path, "log.salt")
+    has(files, path, "log.salt") || ["identity", "lock", "format"].iter().all(|name| has(files, path, name))
 }
 
 fn has(files: &dyn Files, directory: &Path, name: &str) -> bool {

@@ -72,8 +72,10 @@ pub async fn remove(
 
     for _ in 0..PASSES {
         let mut referenced = BlobSet::new(store, seams);
-        let result = pass(store, selection, seams, &mut referenced, &mut removed).await;
+        let mut released = BlobSet::new(store, seams);
+        let result = pass(store, selection, seams, &mut referenced, &mut released, &mut removed).await;
         referenced.discard().await;
+        released.discard().await;
         match result {
             Ok(()) => return Ok(RemovedBackups { deferred: false, ..removed }),
             // Another command has added a backup, or deleted one that this pass meant to retain.
@@ -93,11 +95,12 @@ async fn pass(
     selection: &BackupSelection,
     seams: &Seams,
     referenced: &mut BlobSet<'_>,
+    released: &mut BlobSet<'_>,
     removed: &mut RemovedBackups,
 ) -> Result<(), BackupError> {
     let mut candidates = listing::candidates(store).await?;
-    let mut listing = only_backups(store, &candidates).await?;
-    let selected = match selection {
+    let listing = only_backups(store, &candidates).await?;
+    let selected: BTreeSet<String> = match selection {
         BackupSelection::Named(names) => names.iter().filter(|name| !removed.backups.contains(name)).cloned().collect(),
         BackupSelection::AllBut(keep) => {
             let finished = manifest::list(store).await?;
@@ -111,17 +114,19 @@ async fn pass(
         }
     };
     candidates.retain(|name, _| !selected.contains(name));
-    listing.retain(|name, _| !selected.contains(name));
+    let (expired, retained): (BackupListing, BackupListing) =
+        listing.into_iter().partition(|(name, _)| selected.contains(name));
 
     // Read the retained backups before deleting anything: damaged rows would make blobs look unreferenced.
-    removed.unfinished = collect(store, &listing, referenced).await?;
+    removed.unfinished = collect(store, &retained, referenced).await?;
+    collect_released(&expired, released).await;
     for name in selected {
         draft::delete(store, &name).await?;
         removed.backups.push(name);
     }
 
     let known = candidates.into_values().flat_map(BTreeMap::into_keys).collect();
-    BlobSweep { store, seams, known, removed }.run(referenced).await
+    BlobSweep { store, seams, known, removed }.run(referenced, released).await
 }
 
 /// Drops the directories of other programs.
@@ -183,4 +188,19 @@ async fn collect(
     }
     bar.finish_and_clear();
     Ok(unfinished)
+}
+
+/// Adds the blobs of backups that are about to be deleted to `released`. Neither damaged rows nor a full location may
+/// prevent that deletion.
+async fn collect_released(listing: &BackupListing, released: &mut BlobSet<'_>) {
+    let bar = progress::bar("rows", listing.values().flat_map(BTreeMap::values).sum());
+    for (name, files) in listing {
+        for group in files.keys().filter_map(|path| manifest::group_at(path)) {
+            if let Err(error) = released.extend_from_rows(name, group, &bar).await {
+                tracing::debug!(name, group, %error, "failed to list the blobs of a backup; their trailers are read instead");
+                released.clear().await;
+            }
+        }
+    }
+    bar.finish_and_clear();
 }

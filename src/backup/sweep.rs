@@ -15,10 +15,12 @@
 use std::collections::BTreeSet;
 
 use futures::{StreamExt, TryStreamExt};
+use holdfast_wire::id::BlobId;
 use holdfast_wire::seam::Seams;
 
 use super::blob_files::{self, BlobFiles};
 use super::blob_set::BlobSet;
+use super::orphans::{Orphan, OrphanFilter};
 use super::remove::RemovedBackups;
 use super::store::BackupStore;
 use super::{BackupError, manifest, names, trailer};
@@ -30,8 +32,6 @@ const ANNOUNCEMENTS: &str = "deleting/";
 const BATCH: usize = if cfg!(test) { 2 } else { 1000 };
 /// The number of files that are deleted concurrently.
 const PARALLEL: usize = 8;
-/// The most unrecognized files that a pass names.
-const NAMED_MAX: u64 = 20;
 /// Releases up to 0.2.0 announce no files. They keep this one while they delete, and leave it if they are killed.
 const OLD_MARKER: &str = "removing";
 const OLD_MARKER_CONTENT: &[u8] = b"old backups are being removed\n";
@@ -75,67 +75,59 @@ pub struct BlobSweep<'a> {
 }
 
 impl BlobSweep<'_> {
-    /// Deletes the files of all blobs that are not `referenced`.
+    /// Deletes the files of all blobs that are not `referenced`. `released` has those of the backups just deleted.
     ///
     /// # Errors
     /// [`BackupError::Busy`] if a backup has written files that are not `known`.
-    pub async fn run(mut self, referenced: &mut BlobSet<'_>) -> Result<(), BackupError> {
+    pub async fn run(mut self, referenced: &mut BlobSet<'_>, released: &mut BlobSet<'_>) -> Result<(), BackupError> {
         let files = BlobFiles::load(self.store).await?;
         let bar = progress::counter("removing");
         let mut orphans = Vec::new();
-        self.removed.unrecognized = 0;
+        let mut filter = OrphanFilter::default();
 
-        while let Some(window) = referenced.next_window().await? {
-            let spares = files.spares.iter().filter(|(blob, _)| window.rules_out(**blob));
-            orphans.extend(spares.flat_map(|(_, spares)| spares.clone()));
+        // The two sets divide the IDs differently. Each round takes the IDs that both windows cover.
+        let mut referenced_window = referenced.next_window().await?;
+        let mut released_window = released.next_window().await?;
+        while let Some((kept, freed)) = referenced_window.as_ref().zip(released_window.as_ref()) {
+            let orphan = |blob: BlobId, path: String, size: u64| {
+                let is_orphan = kept.rules_out(blob) && freed.ids.contains(&blob.0);
+                is_orphan.then(|| Orphan { path, size, is_released: freed.position(blob).is_some() })
+            };
+            for (blob, spares) in &files.spares {
+                orphans.extend(spares.iter().filter_map(|(path, size)| orphan(*blob, path.clone(), *size)));
+            }
 
-            let mut pages = self.store.pages(&window.directory);
-            while let Some(mut page) = pages.try_next().await? {
-                page.retain(|(path, _)| manifest::blob_at(path).is_some_and(|blob| window.rules_out(blob)));
-                orphans.extend(page);
+            let directory = std::cmp::max_by_key(&kept.directory, &freed.directory, |directory| directory.len());
+            let mut pages = self.store.pages(directory);
+            while let Some(page) = pages.try_next().await? {
+                orphans
+                    .extend(page.into_iter().filter_map(|(path, size)| orphan(manifest::blob_at(&path)?, path, size)));
                 while orphans.len() >= BATCH {
-                    self.delete(&orphans.split_off(orphans.len() - BATCH), &files).await?;
+                    let own = filter.own_files(self.store, &orphans.split_off(orphans.len() - BATCH)).await;
+                    self.delete(&own, &files).await?;
                     bar.set_position(self.removed.bytes);
                 }
+            }
+
+            let order = kept.ids.end().cmp(freed.ids.end());
+            if order.is_le() {
+                referenced_window = referenced.next_window().await?;
+            }
+            if order.is_ge() {
+                released_window = released.next_window().await?;
             }
         }
 
         for batch in orphans.chunks(BATCH) {
-            self.delete(batch, &files).await?;
+            let own = filter.own_files(self.store, batch).await;
+            self.delete(&own, &files).await?;
         }
         bar.finish_and_clear();
+        self.removed.unrecognized = filter.finish()?;
         Ok(())
     }
 
-    /// The files that Holdfast wrote. The name is no proof, because other programs store files by their MD5 in the same
-    /// way. A marked file may have lost its trailer, but a backup has referenced it.
-    async fn own_files(&mut self, batch: &[(String, u64)], files: &BlobFiles) -> Vec<(String, u64)> {
-        let store = self.store;
-        let checks = batch.iter().map(|(path, size)| trailer::is_present(store, path, *size));
-        let results: Vec<_> = futures::stream::iter(checks).buffered(PARALLEL).collect().await;
-
-        let mut own = Vec::new();
-        for ((path, size), has_trailer) in batch.iter().zip(results) {
-            match has_trailer {
-                Ok(None) => {}
-                Ok(Some(true)) => own.push((path.clone(), *size)),
-                _ if files.is_marked(path) => own.push((path.clone(), *size)),
-                Ok(Some(false)) => self.keep(path, "it is truncated or belongs to another program"),
-                Err(error) => self.keep(path, &format!("it cannot be read: {error}")),
-            }
-        }
-        own
-    }
-
-    fn keep(&mut self, path: &str, reason: &str) {
-        self.removed.unrecognized += 1;
-        if self.removed.unrecognized <= NAMED_MAX {
-            Stderr.line(format!("warning: no backup needs {path}, but it is kept because {reason}"));
-        }
-    }
-
     async fn delete(&mut self, batch: &[(String, u64)], files: &BlobFiles) -> Result<(), BackupError> {
-        let batch = self.own_files(batch, files).await;
         if batch.is_empty() {
             return Ok(());
         }

@@ -81,7 +81,7 @@ impl SdkBucket {
         self.client.delete_object().bucket(&self.name).key(key).send().await.map(drop).map_err(write_error)
     }
 
-    /// Reads a whole object; `None` if it does not exist.
+    /// Reads an object, or a range of it; `None` if it does not exist.
     pub async fn read(&self, key: &str, range: Option<Range<u64>>) -> Result<Option<ByteStream>, StoreError> {
         let range = range.map(|range| format!("bytes={}-{}", range.start, range.end - 1));
         match self.client.get_object().bucket(&self.name).key(key).set_range(range).send().await {

@@ -18,6 +18,8 @@ const RESERVE_MAX: u64 = 20 << 30;
 
 /// Ends the name of every block. The digits alone look like the SHA-256 by which other programs name their files.
 const SUFFIX: &str = ".holdfast";
+/// The size of a whole block with its nonce and tag. Only this identifies a file of release 0.3.0, which had no suffix.
+const SEALED_BLOCK: u64 = 12 + BLOCK + 16;
 
 /// Files by name, with their lengths.
 type FolderIndex = Cache<BlockName, u64, LengthWeighter, DefaultHashBuilder, EvictionListener>;
@@ -74,6 +76,10 @@ impl FolderTier {
         let mut unclaimed_bytes = 0;
         for entry in found.await? {
             if let Some(name) = entry.name.strip_suffix(SUFFIX).and_then(name_of) {
+                folder.enter(name, entry.len).await;
+            } else if let Some(name) = name_of(&entry.name).filter(|_| entry.len == SEALED_BLOCK) {
+                let earlier = folder.path.join(&entry.name);
+                folder.at(name, move |files, path| files.rename(&earlier, path)).await?;
                 folder.enter(name, entry.len).await;
             } else if name_of(&entry.name).is_some() {
                 unclaimed_bytes += entry.len;
@@ -223,5 +229,15 @@ mod tests {
 
         FolderTier::open(Arc::new(RealFiles), dir.path().to_owned(), 2 * BLOCK).await.unwrap();
         assert!(foreign.iter().all(|path| path.exists()));
+    }
+
+    #[tokio::test]
+    async fn the_whole_blocks_of_an_earlier_release_are_adopted() {
+        let dir = tempfile::tempdir().unwrap();
+        let sealed = vec![7; SEALED_BLOCK as usize];
+        file::replace(&RealFiles, &dir.path().join(name(1).to_string()), &sealed).unwrap();
+
+        let folder = FolderTier::open(Arc::new(RealFiles), dir.path().to_owned(), 64 * BLOCK).await.unwrap();
+        assert!(folder.get(name(1)).await.unwrap() == Some(sealed));
     }
 }

@@ -50,7 +50,6 @@ use crate::position::Position;
 pub use self::error::{Corruption, LogError};
 pub use self::group::{GroupLog, GroupLogState};
 pub use self::group_state::DurableListener;
-pub(crate) use self::segment::generation as segment_generation;
 
 /// A disk is not slow unless the 99th percentile of its sync times exceeds this many microseconds.
 pub const SLOW_P99_US: u64 = 100_000;

@@ -18,7 +18,6 @@ use super::{NodeError, NodeIdentity, bootstrap};
 use crate::coordinator::join::without_quorum;
 use crate::file;
 use crate::index::engine;
-use crate::log::segment_generation;
 
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// A node logs what it is waiting for after this long, and then at doubling intervals.
@@ -103,9 +102,7 @@ impl HostFactory {
         let (files, data) = (&*self.files, &self.config.data);
         let log = data.join("log");
         files.create_dir_all(&log)?;
-        for name in files.names(&log)?.iter().filter(|name| segment_generation(name).is_some()) {
-            files.remove_file(&log.join(name))?;
-        }
+        files.read_dir(&log)?.iter().try_for_each(|segment| files.remove_file(&log.join(&segment.name)))?;
         files.sync_dir(&log)?;
         // These record how far the workers have got through the old disk.
         ["scrub", "orphans"].iter().try_for_each(|name| file::remove(files, &data.join(name)))?;

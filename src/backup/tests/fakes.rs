@@ -39,13 +39,15 @@ pub struct MemoryStore {
     pub seams: Seams,
     /// Whether some requests take effect only after a long pause.
     pauses: bool,
+    /// Whether the trailers of blobs cannot be read.
+    pub is_archived: bool,
 }
 
 impl MemoryStore {
     pub async fn new(seed: u64) -> Self {
         let clock = Arc::new(TokioClock::start());
         let seams = Seams { clock, random: Arc::new(SeededRandom(Mutex::new(seed))), ..Seams::real() };
-        let store = Self { files: Arc::default(), seams, pauses: false };
+        let store = Self { files: Arc::default(), seams, pauses: false, is_archived: false };
         crate::backup::manifest::check(&store, true).await.unwrap();
         store
     }
@@ -100,6 +102,9 @@ impl BackupStore for MemoryStore {
 
     async fn peek(&self, name: &str, range: Range<u64>) -> Result<Option<Vec<u8>>, BackupStoreError> {
         self.delay().await;
+        if self.is_archived && name.starts_with("blobs/") {
+            return Err(BackupStoreError::File { path: name.into(), source: std::io::Error::other("archived") });
+        }
         Ok(self.files.lock().get(name).map(|(bytes, _)| bytes[range.start as usize..range.end as usize].to_vec()))
     }
 

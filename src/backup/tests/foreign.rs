@@ -60,13 +60,12 @@ async fn no_command_deletes_a_foreign_file_or_is_stopped_by_one() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn backups_without_claims_and_blobs_that_were_found_damaged_are_still_pruned() {
+async fn backups_without_claims_and_truncated_blobs_are_still_pruned() {
     let store = &MemoryStore::new(1).await;
     let interrupted = back_up(store, &FakeCluster::of([1])).await.unwrap().manifest.name;
     store.remove(&Manifest::paths(&interrupted)[0]).await.unwrap();
     back_up(store, &FakeCluster::of([2])).await.unwrap();
-    store.put(&path(2), Bytes::new()).await.unwrap();
-    verify_newest(store, 100.0).await;
+    store.put(&path(2), vec![7; 31].into()).await.unwrap();
     back_up(store, &FakeCluster::of([3])).await.unwrap();
     for (claim, _) in store.list("backups/").await.unwrap().iter().filter(|(path, _)| path.contains("started")) {
         store.remove(claim).await.unwrap();
@@ -75,6 +74,30 @@ async fn backups_without_claims_and_blobs_that_were_found_damaged_are_still_prun
     let removed = prune(store).await.unwrap();
     assert_eq!((removed.backups.len(), removed.blobs), (2, 2));
     assert_eq!(verify_newest(store, 100.0).await.missing, []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn archived_blobs_expire_with_their_backup_and_any_other_fails_the_prune() {
+    let store = &mut MemoryStore::new(1).await;
+    store.is_archived = true;
+    back_up(store, &FakeCluster::of(0..31)).await.unwrap();
+    back_up(store, &FakeCluster::of((0..31).step_by(3))).await.unwrap();
+    assert_eq!(prune(store).await.unwrap().blobs, 20);
+
+    store.put(&path(77), vec![7; 101].into()).await.unwrap();
+    back_up(store, &FakeCluster::of([])).await.unwrap();
+    assert!(matches!(prune(store).await, Err(BackupError::UnreadableOrphan(_))));
+    assert_eq!(store.list("blobs/").await.unwrap(), [(path(77), 101)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_truncated_backup_without_a_claim_is_damaged_and_not_foreign() {
+    let store = &MemoryStore::new(1).await;
+    back_up(store, &FakeCluster::of([1])).await.unwrap();
+    for file in ["group-0", "manifest.json"] {
+        store.put(&format!("backups/2026-11-20T16-19-03Z/{file}"), Bytes::new()).await.unwrap();
+    }
+    assert!(matches!(verify(store, None, 0.0, &store.seams).await, Err(BackupError::Manifest { .. })));
 }
 
 #[tokio::test]

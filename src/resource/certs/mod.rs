@@ -121,8 +121,9 @@ fn issue(
     let key = KeyPair::generate()?;
     let certificate = params.signed_by(&key, issuer)?;
     let (cert, secret) = (dir.join(format!("{name}.crt")), dir.join(format!("{name}.key")));
-    write(sources, &secret, &key.serialize_pem(), 0o600)?;
+    // The certificate comes first, because it lets a repeated command recognize the pair.
     write(sources, &cert, &certificate.pem(), 0o644)?;
+    write(sources, &secret, &key.serialize_pem(), 0o600)?;
     let until = tls::date(params.not_after.unix_timestamp());
     Ok(vec![format!("{}: for {}, until {until}", cert.display(), hosts.join(", "))])
 }
