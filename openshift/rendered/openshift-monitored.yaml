@@ -2236,6 +2236,23 @@ spec:
       for: 30s
       labels:
         severity: critical
+    - alert: HoldfastTimeInDoubt
+      annotations:
+        runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfasttimeindoubt
+        summary: The clocks of the machines disagree without a majority, so writes
+          are refused.
+      expr: max(holdfast_cluster_time_doubt) == 2
+      for: 1m
+      labels:
+        severity: critical
+    - alert: HoldfastClockSkew
+      annotations:
+        runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastclockskew
+        summary: The clock of node {{ $labels.node }} differs from that of most machines.
+      expr: min by (node) (holdfast_node_clock_skew_seconds) > 5
+      for: 5m
+      labels:
+        severity: warning
     - alert: HoldfastLeaderUnsteady
       annotations:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastleaderunsteady
@@ -2386,6 +2403,14 @@ spec:
           their access, and others will lose it.
       expr: max without (instance, pod) (holdfast_ldap_sync_up) == 0
       for: 15m
+      labels:
+        severity: warning
+    - alert: HoldfastExpiryPaused
+      annotations:
+        runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastexpirypaused
+        summary: Expiry and history trimming are paused, so deletes may free no space.
+      expr: max(holdfast_expiry_paused) == 1
+      for: 1h
       labels:
         severity: warning
     - alert: HoldfastMigrationStalled

@@ -93,12 +93,14 @@ impl Worker for ZoneSampler {
             tracing::debug!(%error, "failed to fetch the zones of the nodes; will retry");
             activity.failed(error);
         }
-        cluster.since.lock().adopt_plan(plan.unwrap_or_default());
+        let plan = plan.unwrap_or_default();
+        cluster.router.membership().learn_domains(plan.known_domains());
+        cluster.since.lock().adopt_plan(plan);
         Next::Interval
     }
 }
 
-/// Renews the sample of erasure coding.
+/// Renews the samples of erasure coding and of the pause of expiry.
 struct StorageSampler(Cluster);
 
 impl Worker for StorageSampler {
@@ -114,6 +116,7 @@ impl Worker for StorageSampler {
             return Next::After(WATCH_INTERVAL);
         }
         self.0.refresh_storage().await;
+        self.0.refresh_expiry().await;
         Next::Interval
     }
 }

@@ -38,6 +38,7 @@
 //! 30  Expiry       time u64 | bucket u64 | 00 | key escaped | group u32 | index u64   (empty)
 //!                  time u64 | bucket u64 | 01 | upload u128                           (empty)
 //! 31  Reindex      bucket u64                                      progress of reindexing for new rules
+//! 32  ExpirySwitch –                                               revision, cause and start of a pause of expiry
 //! 40  Bodies       number u64   (the other key space)              raw bytes; the table ID is their version
 //! 50  Remotes      –                                               remotes (root)
 //! 51  Migrations   bucket u64                                      the bucket's latest migration (root)
@@ -61,6 +62,7 @@
 //!                  bucket u64 | time u64 | 01 | group u32 | index u64 | key   (empty; an object in Deleted)
 //! 72  LastChanges  bucket u64 | key                                time of the key's last change, what it restored
 //! 73  Activity     bucket u64 | time u64                           totals of writes and deletes before that second
+//! 74  Setbacks     bucket u64                                      the times at which the clock went backwards
 //! ```
 //!
 //! Numbers are big-endian, so they sort correctly as bytes. An object key at the end of a row key is stored unchanged,
@@ -95,6 +97,11 @@ pub fn generation(group: GroupId, generation: u32) -> [u8; PREFIX] {
     prefix[..4].copy_from_slice(&group.0.to_be_bytes());
     prefix[4..].copy_from_slice(&generation.to_be_bytes());
     prefix
+}
+
+/// The group of a full key.
+pub fn group_of(key: &[u8]) -> Option<GroupId> {
+    key.first_chunk().map(|bytes| GroupId(u32::from_be_bytes(*bytes)))
 }
 
 /// The generation of a full key.

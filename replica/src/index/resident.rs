@@ -6,11 +6,12 @@ use std::sync::Arc;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
 use holdfast_wire::erasure::{ErasureSetting, ShardCoding};
+use holdfast_wire::expiry::ExpirySwitch;
 use holdfast_wire::history::HistoryState;
 use holdfast_wire::id::{BucketId, BucketName};
 use holdfast_wire::identity::Identities;
 use holdfast_wire::remote::Remotes;
-use holdfast_wire::replication::ReplicationProgress;
+use holdfast_wire::replication::{LeaderRun, ReplicationProgress};
 use holdfast_wire::site::{SiteLink, SiteProgress};
 use holdfast_wire::split::Split;
 
@@ -62,10 +63,13 @@ pub struct Resident {
     pub coding: Arc<ShardCoding>,
     /// Off in shards.
     pub erasure: ErasureSetting,
+    pub expiry: ExpirySwitch,
     /// The link to another site. `None` in shards.
     pub site: Option<Arc<SiteLink>>,
     pub site_progress: Arc<SiteProgress>,
     pub term: TermRecord,
+    /// The end of the timeline. `None` until a paired bucket changes in a shard with format 6.
+    pub run: Option<LeaderRun>,
     /// Empty in shards.
     pub members: MemberIndex,
     /// Empty in shards.
@@ -97,10 +101,12 @@ pub struct ResidentChanges {
     pub histories: BTreeMap<BucketId, Option<HistoryState>>,
     pub coding: Option<ShardCoding>,
     pub erasure: Option<ErasureSetting>,
+    pub expiry: Option<ExpirySwitch>,
     /// `Some(None)` removes the link.
     pub site: Option<Option<Arc<SiteLink>>>,
     pub site_progress: Option<Arc<SiteProgress>>,
     pub term: Option<TermRecord>,
+    pub run: Option<LeaderRun>,
     /// The changed progress of replicated buckets; `None` removes it.
     pub replications: BTreeMap<BucketId, Option<ProgressKeys>>,
 }
@@ -120,9 +126,11 @@ impl Resident {
             remotes: rows.record(&key::table(Table::Remotes))?.map(Arc::new),
             coding: rows.record(&key::table(Table::Coding))?,
             erasure: rows.record(&key::table(Table::Erasure))?,
+            expiry: rows.record(&key::table(Table::ExpirySwitch))?,
             site: Some(rows.record(&key::table(Table::Site))?.map(Arc::new)),
             site_progress: rows.record(&key::table(Table::SiteProgress))?.map(Arc::new),
             term: rows.record(&key::table(Table::SiteTerm))?,
+            run: rows.record(&key::table(Table::Timeline))?,
             ..ResidentChanges::default()
         };
         for row in rows.under(&key::table(Table::Buckets)) {
@@ -236,6 +244,7 @@ impl Resident {
             self.splits = splits;
         }
         self.erasure = changes.erasure.unwrap_or(self.erasure);
+        self.expiry = changes.expiry.unwrap_or(self.expiry);
         if let Some(coding) = changes.coding {
             self.coding = Arc::new(coding);
         }
@@ -247,6 +256,7 @@ impl Resident {
             self.site = site;
         }
         self.term = changes.term.unwrap_or(self.term);
+        self.run = changes.run.or(self.run);
         if let Some(progress) = changes.site_progress {
             self.site_progress = progress;
         }

@@ -10,7 +10,7 @@ use holdfast_wire::id::{BlobId, NodeId, RequestId};
 use holdfast_wire::object::NewBody;
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::replication::SiteRole;
-use holdfast_wire::request::{ObjectPin, Refusal, Response, Write, WriteOutcome, WriteRequest};
+use holdfast_wire::request::{ObjectPin, Refusal, Response, TrailingField, Write, WriteOutcome, WriteRequest};
 use tokio::time::Instant;
 
 use super::Handler;
@@ -50,13 +50,16 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
             }
         }
     }
+    if let Some(reason) = handler.health.vanished_file() {
+        return Err(CallError::Unavailable { reason });
+    }
     // With a full disk, new data is refused before it is proposed. Deletes and other writes that free space continue.
     let logged = match write.new_body() {
         Some(NewBody::Inline(bytes)) => Some(bytes.len() as u64),
         // The reserve for blobs stops their entries only if they are on the log's disk.
         Some(NewBody::Blob { .. }) if handler.custody.blobs.separate_dir().is_some() => Some(0),
         // A rewind copies the inline bodies that it restores.
-        None if matches!(&write, Write::Rewind(rewind) if rewind.steps.iter().any(|step| step.target.is_some())) => {
+        None if matches!(&write, Write::Rewind(rewind) | Write::RestrictedRewind(rewind, _) if rewind.steps.iter().any(|step| step.target.is_some())) => {
             Some(PAGE_INLINE_BYTES)
         }
         _ => None,
@@ -72,6 +75,15 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
     let bounded = bucket.configuration.quota.is_some() && SiteRole::of(&bucket) != Some(SiteRole::Standby);
     let mut full = false;
     if bounded {
+        // The retry of a write that was applied must get its outcome.
+        if group.index().exceeds_row_limit(&bucket, &write).map_err(CallError::unavailable)?
+            && matches!(repeat::recognize(&group, id)?, Attempt::New(_))
+        {
+            return Ok(Response::Written {
+                outcome: WriteOutcome::Refused(Refusal::QuotaExceeded),
+                ack: AckMode::Majority,
+            });
+        }
         let need = quota::need(&group, &write).map_err(CallError::unavailable)?;
         if !quota::has_room(&group, bucket.id, need).map_err(CallError::unavailable)? {
             // Propose it regardless: it may be a retry of a request that succeeded, or need less than the estimate.
@@ -80,7 +92,9 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
     }
     let request = (!PlantedBug::AppliedTwice.is_planted()).then_some(id);
     let body_len = write.new_body().map_or(0, NewBody::len);
-    let (mut outcome, ack) = propose(handler, &group, &bucket, request, (write, actor, pin), ack, deadline).await?;
+    let is_replicated = matches!(write, Write::Replicate(_));
+    let Committed { mut outcome, ack, is_repeat } =
+        propose(handler, &group, &bucket, request, (write, actor, pin), ack, deadline).await?;
     group.count_written(body_len);
     if feed.is_some() {
         handler.feeds.written(&group, bucket.id);
@@ -91,8 +105,11 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
         outcome = WriteOutcome::Refused(Refusal::QuotaExceeded);
     }
     name_split(&group, &mut outcome);
+    if is_replicated && let Some(position) = group.index().timeline_end() {
+        return Ok(Response::Replicated { outcome, ack, position: Box::new(position) });
+    }
     Ok(match id.is_of_client() {
-        true => Response::WrittenOnce { outcome, ack, unused_blob: false },
+        true => Response::WrittenOnce { outcome, ack, unused_blob: false, is_repeat: TrailingField(Some(is_repeat)) },
         false => Response::Written { outcome, ack },
     })
 }
@@ -122,7 +139,7 @@ async fn answer_repeat(
         Some(NewBody::Inline(_)) | None => false,
     };
     name_split(group, &mut outcome);
-    Ok(Response::WrittenOnce { outcome, ack, unused_blob })
+    Ok(Response::WrittenOnce { outcome, ack, unused_blob, is_repeat: TrailingField(Some(true)) })
 }
 
 /// Tells a gateway with a stale map where the keys have gone.
@@ -130,6 +147,14 @@ fn name_split(group: &RaftGroup, outcome: &mut WriteOutcome) {
     for refusal in outcome.refusals_mut().filter(|refusal| **refusal == Refusal::WrongShard) {
         *refusal = group.index().last_split().map_or(Refusal::WrongShard, Refusal::Moved);
     }
+}
+
+/// The result of a proposed write.
+struct Committed {
+    outcome: WriteOutcome,
+    ack: AckMode,
+    /// An earlier attempt of the client was still ahead in the log, and the outcome is its.
+    is_repeat: bool,
 }
 
 async fn propose(
@@ -140,7 +165,7 @@ async fn propose(
     (write, actor, pin): (Write, Option<Arc<Actor>>, Option<Box<ObjectPin>>),
     ack: AckMode,
     deadline: Instant,
-) -> Result<(WriteOutcome, AckMode), CallError> {
+) -> Result<Committed, CallError> {
     let mut awaited = (ack == AckMode::All).then(|| Destination::of(&write)).flatten();
     let (proposed, mut holders) = match new_blob(group, bucket, &write)? {
         Some(blob) => Box::pin(propose_blob(handler, group, request, (write, actor), blob, ack, deadline)).await?,
@@ -156,8 +181,9 @@ async fn propose(
         let reason = format!("the request id belongs to another request: {}", proposed.outcome);
         return Err(CallError::Malformed { reason });
     };
-    // An earlier attempt of the client was still ahead in the log.
-    if request.is_some_and(|request| request.is_of_client() && group.index().is_repeat(request, proposed.index)) {
+    let is_repeat =
+        request.is_some_and(|request| request.is_of_client() && group.index().is_repeat(request, proposed.index));
+    if is_repeat {
         if outcome.is_temporary() {
             return Err(CallError::unavailable("an earlier attempt of the request has only just been refused"));
         }
@@ -169,7 +195,7 @@ async fn propose(
         let stored = CommittedWrite { bucket, destination, seq: *seq, index: proposed.index, holders };
         Box::pin(ack_all::wait(&handler.custody, group, stored, deadline)).await?;
     }
-    Ok((outcome, proposed.ack))
+    Ok(Committed { outcome, ack: proposed.ack, is_repeat })
 }
 
 /// Proposes a write that brings a new blob. Also returns the nodes that are known to have their share of it.

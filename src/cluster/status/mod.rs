@@ -1,11 +1,12 @@
 //! The cluster status as one process sees it: nodes, groups, and a description of problems. It performs no I/O.
 
 pub mod bucket_history;
-mod clocks;
+pub mod clocks;
 mod diagnosis;
 mod disk_faults;
 pub mod disks;
 pub mod drain;
+pub mod expiry;
 mod facts;
 pub mod feeds;
 pub mod format;
@@ -32,7 +33,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use bucket_history::HistoryStatus;
+use clocks::TimeState;
 use disks::DiskView;
+use expiry::ExpiryView;
 pub use facts::leader;
 use feeds::FeedView;
 use format::FormatView;
@@ -85,6 +88,9 @@ pub struct ClusterStatus {
     /// The cluster's data format. Absent until a replica of the root group that runs this release has reported it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub format: Option<FormatView>,
+    /// What this process knows about the time. Absent until a node has reported its clock.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time: Option<TimeState>,
     /// The failures that the cluster is known to survive now. Absent until it has groups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tolerance: Option<FaultTolerance>,
@@ -113,6 +119,9 @@ pub struct ClusterStatus {
     /// Erasure coding and disk usage. Absent until the root group has reported whether erasure coding is on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<StorageStatus>,
+    /// Whether expiry is paused. Absent while the root group does not respond.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expiry: Option<ExpiryView>,
     /// The objects whose data the responding nodes can neither supply nor rebuild: about 100 at most for each shard.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unreadable: Vec<UnreadableObjectView>,
@@ -183,7 +192,7 @@ pub struct NodeView {
     /// The same for nodes whose blobs are on one file system. Absent if the node has not reported it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file_system: Option<String>,
-    /// How far its clock is ahead of the median of all nodes, or absent if it is down.
+    /// How far its clock is ahead of the cluster time. Absent if it is down, or no majority of the machines agrees.
     pub clock_ahead_ms: Option<i64>,
     /// The load in its last heartbeat.
     pub load: Option<NodeLoad>,
@@ -298,6 +307,7 @@ impl ClusterStatus {
         status.tolerance = FaultTolerance::of(&status, since, now_ms);
         status.space = UsableSpace::of(&status);
         status.add_disks(&since.machines);
+        status.add_clocks(view);
         status.diagnose();
         status.diagnose_leaving();
         status.diagnose_placement(&since.replacements, since.growth);
@@ -314,6 +324,7 @@ impl ClusterStatus {
             health: Health::Ok,
             copies: view.layout.copies,
             format: FormatView::of(view),
+            time: None,
             tolerance: None,
             space: None,
             problems: Vec::new(),
@@ -325,6 +336,7 @@ impl ClusterStatus {
             groups: facts::groups(view),
             rebuilds: Vec::new(),
             storage: None,
+            expiry: None,
             unreadable: Vec::new(),
             clusters: Vec::new(),
             feeds: Vec::new(),

@@ -45,8 +45,10 @@ impl RecordedRequests {
                 | RootRequest::Remotes { .. }
                 | RootRequest::Migrations(_)
                 | RootRequest::Replications(_)
+                | RootRequest::Witnessed(_)
                 | RootRequest::SiteSettings { .. }
                 | RootRequest::ReadSite { .. }
+                | RootRequest::Expiry
                 | RootRequest::Erasure => {}
                 _ => self.root_changes += 1,
             },

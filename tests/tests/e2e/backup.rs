@@ -2,6 +2,7 @@
 
 mod damage;
 mod location;
+mod paused;
 mod together;
 
 use std::collections::BTreeMap;

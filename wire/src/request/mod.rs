@@ -21,6 +21,7 @@ use crate::deleted::DeletedPage;
 use crate::due::DuePage;
 use crate::encryption::rewrap::SealPage;
 use crate::erasure::ErasureSetting;
+use crate::expiry::{ExpirySwitch, ShardOverdue};
 use crate::feed::{FeedRequest, FeedResponse};
 use crate::handover::{Handover, HandoverRequest};
 use crate::heartbeat::ClusterView;
@@ -30,7 +31,9 @@ use crate::identity::{Identities, IdentityUpdate};
 use crate::migration::{KeyStates, Migration};
 use crate::object::{Object, Part, Upload};
 use crate::remote::Remotes;
-use crate::replication::{DatedRecords, KeyView, ReplicationProgress, VersionDelivery};
+use crate::replication::{
+    DatedRecords, KeyView, ReplicationProgress, TimelinePosition, VersionDelivery, WitnessedPositions,
+};
 use crate::site::{SiteLink, SiteReading, SiteSettings};
 pub use crate::trailing::{OmittedField, TrailingField};
 use crate::usage::BucketUsage;
@@ -205,6 +208,8 @@ pub enum Response {
         ack: AckMode,
         /// The outcome is that of an earlier attempt, and no entry names the blob of this one.
         unused_blob: bool,
+        /// The outcome is that of an earlier attempt. Releases before protocol version 6 do not say.
+        is_repeat: TrailingField<bool>,
     },
     /// To [`RootRequest::SiteSettings`]. The settings have no identities; those follow from the update.
     SiteSettings(Box<SiteSettings>, Box<IdentityUpdate>),
@@ -220,4 +225,12 @@ pub enum Response {
     BucketPage(BucketPage<Bucket>),
     /// To [`RootRequest::ReadSite`]. The settings have no identities; those follow from the update.
     SiteReading(Box<SiteReading>, Box<IdentityUpdate>),
+    /// To [`RootRequest::Expiry`] and [`RootRequest::SwitchExpiry`].
+    Expiry(ExpirySwitch),
+    /// To [`Read::Overdue`].
+    Overdue(ShardOverdue),
+    /// To [`Write::Replicate`] in a shard that has a timeline. The position includes the write.
+    Replicated { outcome: WriteOutcome, ack: AckMode, position: Box<TimelinePosition> },
+    /// To [`RootRequest::Witnessed`]; `None` if the scope has no partner.
+    Witnessed(Option<Box<WitnessedPositions>>),
 }

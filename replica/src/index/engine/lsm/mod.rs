@@ -22,10 +22,11 @@ mod scan;
 mod seeks;
 mod stored;
 mod throttle;
+mod vanished;
 
 use std::fs::TryLockError;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -72,6 +73,7 @@ impl Default for LsmOptions {
 pub struct Lsm {
     shared: Arc<LsmShared>,
     upkeep: Compactor,
+    sampler: Mutex<vanished::FileSampler>,
     buffer_bytes: u64,
     /// Held for as long as the tree is open.
     _lock: FileLock,
@@ -146,6 +148,7 @@ impl Lsm {
             TryLockError::WouldBlock => io::Error::new(io::ErrorKind::ResourceBusy, "the index is already in use"),
             TryLockError::Error(error) => error,
         })?;
+        vanished::check_before_opening(&directory.join("tree"))?;
         stored::check(&directory.join("tree"))?;
         let cache = Arc::new(Cache::with_capacity_bytes(options.cache_bytes));
         let numbers = SequenceNumberCounter::default();
@@ -162,7 +165,11 @@ impl Lsm {
             ]))
             .with_kv_separation(Some(separation))
             .with_compaction_filter_factory(Some(pace.clone()))
-            .open()?;
+            .open()
+            .map_err(|error| match error {
+                lsm_tree::Error::Unrecoverable => vanished::incomplete(&directory.join("tree")).into(),
+                other => EngineError::from(other),
+            })?;
         // Start above every sequence number in the tree, and above 0, at which a view sees nothing.
         numbers.fetch_max(tree.get_highest_seqno().map_or(1, |highest| highest + 1));
         let visible = AtomicU64::new(numbers.get());
@@ -184,7 +191,13 @@ impl Lsm {
         });
         pace.follow(&shared);
         let upkeep = Compactor::start(shared.clone())?;
-        Ok(Self { shared, upkeep, buffer_bytes: options.buffer_bytes.max(64 << 10), _lock: lock })
+        Ok(Self {
+            shared,
+            upkeep,
+            sampler: Mutex::default(),
+            buffer_bytes: options.buffer_bytes.max(64 << 10),
+            _lock: lock,
+        })
     }
 
     /// Opens the state of the stopped tree in `original`, which is only read. Changes go to the new directory `scratch`.
@@ -302,6 +315,10 @@ impl Engine for Lsm {
 
     fn stored(&self) -> Vec<EngineFile> {
         stored::files(&self.shared.tree)
+    }
+
+    fn vanished_file(&self) -> Option<PathBuf> {
+        self.sampler.lock().find(&self.shared.tree)
     }
 
     fn opens_files(&self) -> bool {
