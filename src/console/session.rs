@@ -12,6 +12,7 @@ use holdfast_gateway::auth::facts::CallerContext;
 use holdfast_gateway::auth::sign::SigningIdentity;
 use holdfast_gateway::auth::{Keyring, session as sts};
 use holdfast_gateway::call::CallerIdentity;
+use holdfast_gateway::sts::StsError;
 use holdfast_gateway::sts::federated_user::FederatedUser;
 use holdfast_wire::encryption::secrets::Seal;
 use holdfast_wire::seam::Random;
@@ -265,7 +266,7 @@ impl ConsoleSessions {
     /// Fails while the time is in doubt, because a new session or link could outlive its limit.
     pub fn check_time(&self) -> Result<(), ConsoleError> {
         match self.keyring.clock().doubt() {
-            Some(_) => Err(ConsoleError(StatusCode::SERVICE_UNAVAILABLE, sts::StsError::TimeInDoubt.to_string())),
+            Some(_) => Err(ConsoleError(StatusCode::SERVICE_UNAVAILABLE, StsError::TimeInDoubt.to_string())),
             None => Ok(()),
         }
     }

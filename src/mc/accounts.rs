@@ -80,7 +80,7 @@ async fn create(call: &mut Call<'_>, request: AddAccount) -> Reply {
     })
     .await?;
     let expires = expires.as_deref().unwrap_or("never");
-    let expires_ms = timestamp::parse(expires, admin.seams.clock.bounds().earliest_ms).map_err(AdminError::from)?;
+    let expires_ms = timestamp::parse(expires, admin.seams.clock.unix_millis()).map_err(AdminError::from)?;
     let credentials = json!({ "accessKey": id, "secretKey": secret, "expiration": expiration(expires_ms) });
     call.encrypted(json!({ "credentials": credentials })).await
 }

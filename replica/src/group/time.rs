@@ -6,7 +6,9 @@ use holdfast_cluster::membership::time::{ClusterTime, TOLERANCE_MS};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::error::CallError;
 use holdfast_wire::history::HistoryWindow;
+use holdfast_wire::replication::ReplicationChange;
 use holdfast_wire::request::{Amendment, Write};
+use holdfast_wire::site::SiteChange;
 use tokio::time::{Instant, sleep};
 
 use super::RaftGroup;
@@ -90,8 +92,12 @@ fn time_use(command: &Command, index: &Index) -> TimeUse {
         Command::Expire { .. } | Command::ExpireRuns(_) | Command::TrimHistory { .. } | Command::ClearMarks => {
             TimeUse::Expires
         }
-        Command::InstallBucket(bucket) if shortens_history(bucket, index) => TimeUse::Expires,
-        Command::InstallBuckets(buckets) if buckets.iter().any(|it| shortens_history(it, index)) => TimeUse::Expires,
+        Command::InstallBucket(bucket) if moves_horizon(bucket, index) => TimeUse::Expires,
+        Command::InstallBuckets(buckets) if buckets.iter().any(|it| moves_horizon(it, index)) => TimeUse::Expires,
+        Command::Root(
+            RootCommand::ChangeReplication { change: ReplicationChange::Fence { .. }, .. }
+            | RootCommand::ChangeSite(SiteChange::Fence { .. }),
+        ) => TimeUse::Incidental,
         Command::Root(
             RootCommand::CreateBucket { .. }
             | RootCommand::ChangeMigration(_)
@@ -112,8 +118,8 @@ fn may_end_lock(write: &Write, index: &Index) -> bool {
     checks_retention && index.bucket(write.bucket()).is_some_and(|bucket| bucket.configuration.lock.is_some())
 }
 
-/// A shorter window fixes at once what is to be erased.
-fn shortens_history(bucket: &Bucket, index: &Index) -> bool {
+/// A new or shorter window fixes for good how far back the history reaches.
+fn moves_horizon(bucket: &Bucket, index: &Index) -> bool {
     let installed = index.bucket(bucket.id).and_then(|installed| HistoryWindow::of(&installed));
-    installed.zip(HistoryWindow::of(bucket)).is_some_and(|(before, after)| after.ms() < before.ms())
+    HistoryWindow::of(bucket).is_some_and(|after| installed.is_none_or(|before| after.ms() < before.ms()))
 }

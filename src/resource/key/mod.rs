@@ -116,7 +116,7 @@ pub fn changes(
     id: &str,
     update: KeyUpdate<'_>,
 ) -> Result<Vec<IdentityChange>, AdminError> {
-    let (known, now_ms) = (now.keys.get(id), admin.seams.clock.bounds().earliest_ms);
+    let (known, now_ms) = (now.keys.get(id), admin.seams.clock.unix_millis());
     let missing = || AdminError::NoSuch { kind: EntityKind::Key, name: id.to_owned() };
     let user = update.user.or(known.map(|key| key.user.as_str())).ok_or_else(missing)?;
     let stored_policy = known.and(records::key_policy(now, id));

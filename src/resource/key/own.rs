@@ -59,7 +59,7 @@ impl KeyOwner<'_> {
         expires: &str,
         longest: Option<Duration>,
     ) -> Result<CreatedKey, AdminError> {
-        let now_ms = admin.seams.clock.bounds().earliest_ms;
+        let now_ms = admin.seams.clock.unix_millis();
         check_expiry(timestamp::parse(expires, now_ms)?, now_ms, longest)?;
         let key = super::generate(admin, self.name);
         let (user, secret) = (Some(self.name), Some(key.secret_key.as_str()));

@@ -62,13 +62,17 @@ impl ClusterClock {
         times.filter(|shown| shown.unix_ms.abs_diff(time_ms) <= TOLERANCE_MS).count()
     }
 
-    /// Describes the error of the process's own clock, if a majority of the machines disagrees with it.
+    /// Describes the error of the process's own clock, if a majority, or every side of a dispute, disagrees with it.
     pub fn own_error(&self) -> Option<String> {
         let own_ms = self.own_ms();
-        let ClusterTime::Agreed(agreed_ms) = self.time_at(own_ms) else { return None };
+        let nearest_ms = match self.time_at(own_ms) {
+            ClusterTime::Agreed(agreed_ms) => agreed_ms,
+            ClusterTime::Disputed(bounds) => own_ms.clamp(bounds.earliest_ms, bounds.latest_ms),
+            ClusterTime::Unconfirmed(_) => return None,
+        };
 
-        let error_ms = own_ms.abs_diff(agreed_ms);
-        let direction = if own_ms > agreed_ms { "ahead of" } else { "behind" };
+        let error_ms = own_ms.abs_diff(nearest_ms);
+        let direction = if own_ms > nearest_ms { "ahead of" } else { "behind" };
         (error_ms > TOLERANCE_MS)
             .then(|| format!("the clock of this machine is {} s {direction} the cluster time", error_ms / 1000))
     }

@@ -54,7 +54,10 @@ fn a_minority_of_machines_decides_nothing() {
         ("= = ????", Agreed(NOON)),
         ("= = = - -", Agreed(NOON)),
         ("= =xx ?", Agreed(NOON)),
-        ("== ?", Agreed(NOON)),
+        ("= = x", Agreed(NOON)),
+        ("+ x x", Agreed(NOON + HOUR)),
+        ("= + x", disputed(NOON, NOON + HOUR)),
+        ("++ ?", Unconfirmed(NOON + HOUR)),
         ("= ?", Unconfirmed(NOON)),
         ("+++ ? ?", Unconfirmed(NOON + HOUR)),
         ("- - ? ? ?", Unconfirmed(NOON - HOUR)),
@@ -139,13 +142,17 @@ async fn late_heartbeats_cause_no_doubt() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_gateway_follows_the_majority_and_blames_itself_only_then() {
+async fn a_gateway_follows_the_majority_and_blames_itself_only_with_evidence() {
     let (clock, nodes) = gateway().await;
 
     nodes[0].skew_ms.store(-HOUR.cast_signed(), Ordering::Relaxed);
     sleep(Duration::from_secs(1)).await;
     assert_eq!(clock.doubt(), Some(TimeBounds { earliest_ms: clock.own_ms() - HOUR, latest_ms: clock.own_ms() }));
     assert_eq!(clock.own_error(), None);
+
+    nodes[1].skew_ms.store(-60_000, Ordering::Relaxed);
+    sleep(Duration::from_secs(3)).await;
+    assert!(clock.own_error().is_some(), "it is ahead of every clock in the dispute");
 
     nodes[1].skew_ms.store(-HOUR.cast_signed(), Ordering::Relaxed);
     sleep(Duration::from_secs(1)).await;

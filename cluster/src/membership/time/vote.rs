@@ -7,12 +7,15 @@ use holdfast_wire::seam::{TimeBounds, split_disk};
 
 use crate::membership::SUSPECT_AFTER;
 
+/// The age up to which a reading counts as that of a running machine.
+const LIVE_MS: u64 = 5_000;
+
 /// What is known about the time, in Unix milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClusterTime {
-    /// So many machines agree that a minority of wrong clocks cannot explain it.
+    /// More than half of the machines agree.
     Agreed(u64),
-    /// The known clocks agree, but they are those of a minority.
+    /// The known clocks agree, but they are too few.
     Unconfirmed(u64),
     /// The known clocks disagree, and no time has a majority.
     Disputed(TimeBounds),
@@ -44,21 +47,23 @@ impl ClusterTime {
     /// Returns `None` if no clock is known.
     pub fn of(nodes: &[NodeClock<'_>], tolerance_ms: u64) -> Option<Self> {
         let machines = by_machine(nodes);
-        let mut votes: Vec<u64> = machines.values().filter_map(|times| vote_of(times)).collect();
-        let median_ms = lower_median(&mut votes)?;
+        let votes: Vec<ShownTime> = machines.values().filter_map(|times| vote_of(times)).collect();
+        let mut times: Vec<u64> = votes.iter().map(|vote| vote.unix_ms).collect();
+        let median_ms = lower_median(&mut times)?;
+        let agrees = |vote: &ShownTime| vote.unix_ms.abs_diff(median_ms) <= tolerance_ms;
 
-        let agreeing = votes.iter().filter(|vote| vote.abs_diff(median_ms) <= tolerance_ms).count();
-        if 2 * agreeing > machines.len() {
-            return Some(Self::Agreed(median_ms));
-        }
-        if agreeing < votes.len() {
-            return Some(Self::Disputed(TimeBounds { earliest_ms: *votes.first()?, latest_ms: *votes.last()? }));
-        }
+        // An old reading is only as good as the monotonic clock of this process, so it cannot outvote a live machine.
+        let is_live = |vote: &ShownTime| vote.age_ms <= LIVE_MS;
+        let is_contested = votes.iter().any(|vote| is_live(vote) && !agrees(vote));
+        let support = votes.iter().filter(|vote| agrees(vote) && (is_live(vote) || !is_contested)).count();
 
-        // The larger of two machines has a quorum on its own, and must go on freeing space.
-        let known_nodes = nodes.iter().filter(|node| node.shown.is_some()).count();
-        let is_larger_half = 2 * agreeing == machines.len() && 2 * known_nodes > nodes.len();
-        Some(if is_larger_half { Self::Agreed(median_ms) } else { Self::Unconfirmed(median_ms) })
+        Some(if 2 * support > machines.len() {
+            Self::Agreed(median_ms)
+        } else if votes.iter().all(agrees) {
+            Self::Unconfirmed(median_ms)
+        } else {
+            Self::Disputed(TimeBounds { earliest_ms: *times.first()?, latest_ms: *times.last()? })
+        })
     }
 
     /// The time, or the earliest one in a dispute.
@@ -89,10 +94,11 @@ fn by_machine<'a>(nodes: &[NodeClock<'a>]) -> BTreeMap<MachineKey<'a>, Vec<Shown
 }
 
 /// A machine's clock may have been set since some of its nodes went down, so only its newest heartbeats count.
-fn vote_of(times: &[ShownTime]) -> Option<u64> {
-    let age_max_ms = times.iter().map(|shown| shown.age_ms).min()? + SUSPECT_AFTER.as_millis() as u64;
-    let recent = times.iter().filter(|shown| shown.age_ms <= age_max_ms);
-    lower_median(&mut recent.map(|shown| shown.unix_ms).collect::<Vec<_>>())
+fn vote_of(times: &[ShownTime]) -> Option<ShownTime> {
+    let age_ms = times.iter().map(|shown| shown.age_ms).min()?;
+    let recent = times.iter().filter(|shown| shown.age_ms - age_ms <= SUSPECT_AFTER.as_millis() as u64);
+    let unix_ms = lower_median(&mut recent.map(|shown| shown.unix_ms).collect::<Vec<_>>())?;
+    Some(ShownTime { unix_ms, age_ms })
 }
 
 /// Sorts `times`.

@@ -29,17 +29,24 @@ impl Adversary {
         format!("{event} after a power cut, and {} is down for {outage} ms", name(late))
     }
 
-    /// After the faults, clocks may stay wrong only while they are a minority. The cluster would refuse writes otherwise.
+    /// After the faults, a clock stays wrong only while a majority with the right time runs, so that writes resume.
     pub fn correct_clocks(&self, cluster: &Cluster) -> Option<Event> {
         self.relented_ms.filter(|ended| cluster.now_ms() >= ended + RESTART_MS)?;
         let wrong = cluster.machines.iter().filter(|machine| machine.clock.is_wrong()).count();
         let is_member =
             |at: &usize| cluster.machines[*at].node.lock().as_ref().is_some_and(|it| !it.statuses().is_empty());
-        if wrong == 0 || 2 * wrong < cluster.enabled_machines().filter(is_member).count() {
+        if wrong == 0 || 2 * cluster.enabled_machines().filter(is_member).count() > cluster.machines.len() + 2 * wrong {
             return None;
         }
 
         cluster.machines.iter().for_each(|machine| machine.clock.jump(0));
         Some("the clocks are corrected".to_owned())
+    }
+}
+
+/// Sets one clock and corrects the others. With several wrong clocks, a small cluster would have little left to test.
+pub(super) fn skew_only(cluster: &Cluster, wrong: usize, skew_ms: i64) {
+    for (at, machine) in cluster.machines.iter().enumerate() {
+        machine.clock.jump(if at == wrong { skew_ms } else { 0 });
     }
 }

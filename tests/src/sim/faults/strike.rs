@@ -8,6 +8,7 @@ use holdfast_wire::id::{GroupId, NodeId, RequestId};
 use holdfast_wire::request::{Request, RootRequest};
 use holdfast_wire::service::Body;
 
+use super::clocks::skew_only;
 use super::{Adversary, Event, GROWN, leader};
 use crate::sim::cluster::{Cluster, RunState, name};
 use crate::sim::coding::BLOCK;
@@ -132,7 +133,7 @@ impl Adversary {
             Scenario::Clocks if self.scenario == Scenario::Clocks => Some(self.skew_minority(cluster, now)),
             Scenario::Clocks => {
                 let skew_ms = *self.rng.pick(&[3_600_000, -3_600_000, 60_000, -120_000, 0]);
-                cluster.machines[one].clock.jump(skew_ms);
+                skew_only(cluster, one, skew_ms);
                 Some(format!("the clock of {} is {skew_ms} ms off", name(one)))
             }
             Scenario::Grow => {
@@ -168,7 +169,7 @@ impl Adversary {
                 let outage = if long { self.scenario.upload_max().as_millis() as u64 + outage } else { 2500 + outage };
                 let skew_ms = if long { 0 } else { 25 * 3_600_000 };
                 cluster.kill(one);
-                cluster.machines[one].clock.jump(skew_ms);
+                skew_only(cluster, one, skew_ms);
                 self.down.push((one, now + outage));
                 Some(format!("{} is down for {outage} ms, and its clock is then {skew_ms} ms off", name(one)))
             }
