@@ -224,6 +224,10 @@ async fn remove(location: BackupLocation, choice: BackupSelection, output: Outpu
         for name in &removed.unfinished {
             text += &format!("kept {name}: it is still running or was interrupted\n");
         }
+        if removed.unrecognized > 0 {
+            let count = removed.unrecognized;
+            text += &format!("kept {count} files that are named like blobs, but may not be Holdfast's\n");
+        }
         if removed.deferred {
             text += "other commands kept changing the location, so the next prune deletes the rest\n";
         }
@@ -283,13 +287,14 @@ fn summary(restored: &Restored, (name, data, address): &(String, PathBuf, String
     };
     format!(
         "restored {} of cluster {}: {} groups, {} blobs of {} bytes, all verified\n{skipped}{}{} is now node {name} \
-         ({address}) of a new cluster: start it first, and then the other nodes on empty directories\n",
+         ({address}) of a new cluster: start it first, and then the other nodes on empty directories\n{}\n",
         restored.name,
         restored.from_cluster,
         restored.groups,
         restored.blobs,
         restored.blob_bytes,
         restored.factor.warning(),
-        data.display()
+        data.display(),
+        restored.notice
     )
 }

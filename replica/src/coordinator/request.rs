@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::identities::ChangeAttempt;
 use super::{
-    Coordinator, bucket_settings, buckets, commit, erasure, format, identities, join, quota, reads, remotes,
+    Coordinator, bucket_settings, buckets, commit, erasure, expiry, format, identities, join, quota, reads, remotes,
     replication, site,
 };
 use crate::index::command::RootCommand;
@@ -42,7 +42,9 @@ fn dispatch(
         RootRequest::Remotes { known } => reads::remotes(coordinator, known, deadline).boxed(),
         RootRequest::Migrations(bucket) => reads::migrations(coordinator, bucket, deadline).boxed(),
         RootRequest::Replications(selection) => reads::replications(coordinator, selection, deadline).boxed(),
+        RootRequest::Witnessed(scope) => replication::witnessed(coordinator, scope, deadline).boxed(),
         RootRequest::Erasure => reads::erasure(coordinator, deadline).boxed(),
+        RootRequest::Expiry => expiry::read(coordinator, deadline).boxed(),
 
         RootRequest::CreateBucket { request, name, owner, placement, tags, lock, documents } => {
             let placement = bucket_settings::initial_placement(coordinator, placement);
@@ -80,6 +82,7 @@ fn dispatch(
         RootRequest::ChangeReplication { request, bucket, change } => {
             replication::change(coordinator, request, bucket, change, deadline).boxed()
         }
+        RootRequest::Witness(change) => replication::witness(coordinator, change, deadline).boxed(),
         RootRequest::ChangeSite { request, change } => site::change(coordinator, request, change, deadline).boxed(),
 
         RootRequest::Join { request, node, .. } => join::admit(coordinator, request, node, deadline).boxed(),
@@ -92,6 +95,7 @@ fn dispatch(
         RootRequest::SetErasure { request, enabled } => {
             erasure::switch(coordinator, request, enabled, deadline).boxed()
         }
+        RootRequest::SwitchExpiry { request, paused } => expiry::switch(coordinator, request, paused, deadline).boxed(),
         RootRequest::SetReplicas { request, replicas } => {
             commit(coordinator, request, RootCommand::SetReplicas { replicas }, deadline).boxed()
         }

@@ -16,6 +16,7 @@ use bytes::Bytes;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::{BucketChange, Document};
 use holdfast_wire::erasure::{CodeWidth, Seat};
+use holdfast_wire::expiry::ExpirySwitch;
 use holdfast_wire::feed::{Actor, GapCause, Progress};
 use holdfast_wire::heartbeat::{Layout, NodeInfo};
 use holdfast_wire::id::{BlobId, BucketId, BucketName, ClusterId, Epoch, GroupId, NodeId, ObjectKey, RequestId};
@@ -24,7 +25,7 @@ use holdfast_wire::migration::MigrationChange;
 use holdfast_wire::object::NewBody;
 use holdfast_wire::placement::{HashRange, Placement};
 use holdfast_wire::remote::Remote;
-use holdfast_wire::replication::ReplicationChange;
+use holdfast_wire::replication::{ReplicationChange, WitnessChange};
 use holdfast_wire::request::{ObjectPin, RootRefusal, Write, WriteOutcome};
 use holdfast_wire::site::{SiteChange, SiteTerm};
 use holdfast_wire::split::Split;
@@ -203,6 +204,9 @@ pub enum Command {
     /// Sets the term of the site, unless the shard has a later one (shards). It must follow every copy of a bucket that
     /// the root group had before it.
     InstallTerm(SiteTerm),
+    /// Sets the switch of expiry, unless the group has a later one. While it is paused, `Expire`, `ExpireRuns`, `Forget`
+    /// and `TrimHistory` change nothing and return [`CommandOutcome::None`].
+    InstallExpiry(ExpirySwitch),
 }
 
 /// The expiry rows of one bucket that are due at the same time.
@@ -395,6 +399,10 @@ pub enum RootCommand {
     ChangeSite(SiteChange),
     /// Like [`ChangeIdentities`](Self::ChangeIdentities). It also moves identities that have outgrown one record to rows.
     EditIdentities { expect: u64, edits: Vec<IdentityEdit> },
+    /// Pauses or resumes expiry. The change is pending until the root group applies [`Command::InstallExpiry`] for it.
+    SwitchExpiry { paused: bool },
+    /// Changes the positions that the shards of other sites are known to have had.
+    Witness(WitnessChange),
 }
 
 /// Counts of what lifecycle rules have expired.

@@ -14,6 +14,7 @@
 
 mod directories;
 mod import;
+mod incomplete_log;
 mod rebuild;
 mod replicas;
 mod report;
@@ -22,6 +23,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use holdfast_wire::expiry::PauseCause;
+use holdfast_wire::format::EXPIRY_PAUSE_FORMAT;
 use holdfast_wire::heartbeat::NodeInfo;
 use holdfast_wire::id::{ClusterId, GroupId, NodeId};
 use holdfast_wire::object::{Piece, PieceSource};
@@ -33,6 +36,7 @@ use super::identity::salvage_mark;
 use super::{DiskRoom, NodeConfig, NodeIdentity, blob_dir, cluster_mismatch, log_salt, log_start};
 use crate::blob::BlobStore;
 use crate::file::{self, Files, NodeSpace};
+use crate::format::Format;
 use crate::index::engine::Engine;
 use crate::index::{Index, RootRecord, reconcile_buckets};
 use crate::log::{Log, LogOptions};
@@ -91,16 +95,18 @@ impl Salvage {
         let before = NodeIdentity::stamped(&*files, &config.data, &config.name)?.ok_or_else(nobodys)?;
         let warning = directories::check_own(&*files, &config)?;
         let salt = log_salt(&*files, &config, seams).map_err(data_error)?;
-        let log = Log::open(files.clone(), config.data.join("log"), LogOptions { salt, ..config.log }).await?;
+        let options = LogOptions { salt, ..config.log };
+        let opened = Log::open_existing(files.clone(), config.data.join("log"), options).await;
+        let own = StoredReplicas::new(files.clone(), &config.data, engine, options, opened)?;
         let blobs = BlobStore::open(files.clone(), config.blob_dir(), seams.clock.clone()).await?;
-        let own = StoredReplicas { data: config.data.clone(), engine, log };
+        let warnings = Mutex::new(own.loss.iter().cloned().collect());
         Ok(Self {
             config,
             seams: seams.clone(),
             files,
             own,
             other_replicas: Vec::new(),
-            warnings: Mutex::default(),
+            warnings,
             blobs,
             others: Vec::new(),
             before,
@@ -148,6 +154,7 @@ impl Salvage {
     pub async fn look(&self) -> Result<SurvivingData, SalvageError> {
         let index = self.newest_replica(GroupId::ROOT, None, SalvageMode::Preview)?.ok_or(SalvageError::NoRoot)?.index;
         let (root, remotes) = (index.root().ok_or(SalvageError::NoRoot)?, index.remotes());
+        let format = index.format();
         drop(index);
         let unseen = |place: &GroupPlacement| SurvivingGroup {
             group: place.group,
@@ -166,6 +173,7 @@ impl Salvage {
             nodes: root.layout.nodes.iter().map(|node| node.name.clone()).collect(),
             running: cluster_mismatch::kin(&self.before, &others, &self.config, &self.seams).await,
             replicas: root.replicas,
+            format,
             groups,
             remotes: remotes.stores.keys().cloned().collect(),
             rebuild,
@@ -219,11 +227,12 @@ impl Salvage {
 
     /// Bootstraps the new cluster. Returns the objects that are lost although this node had a copy of their group.
     /// Nothing is changed unless `preview`, the result of [`look`](Self::look), passes [`SurvivingData::check`].
-    pub async fn found(self, preview: &SurvivingData, lose_coded: bool) -> Result<Vec<LostObject>, SalvageError> {
+    pub async fn found(mut self, preview: &SurvivingData, lose_coded: bool) -> Result<Vec<LostObject>, SalvageError> {
         preview.check(lose_coded)?;
-        let data = &self.config.data;
+        let data = &self.config.data.clone();
         let data_error = |source| SalvageError::Data { path: data.clone(), source };
         file::replace(&*self.files, &salvage_mark(data), self.mark()?.as_bytes()).map_err(data_error)?;
+        self.replace_incomplete_log().await?;
         let pair = || blob_dir::pair_as_found(&*self.files, &self.config, &*self.seams.random);
         pair()?;
 
@@ -258,6 +267,8 @@ impl Salvage {
         let buckets = held.get(&GroupId::ROOT).map(Index::buckets).unwrap_or_default();
         let highest = held.values().filter_map(|index| index.applied().position).map(|at| at.index).max();
         let start = log_start::after(highest.unwrap_or(0), &self.seams);
+        let format = Format::open(self.files.clone(), data.clone(), self.config.secret.clone())?;
+        format.need(EXPIRY_PAUSE_FORMAT.into()).map_err(data_error)?;
         let mut lost = Vec::new();
         // Root comes last, because a repeated salvage needs its shard map to find the remaining work.
         for place in map.groups.iter().rev() {
@@ -266,10 +277,12 @@ impl Salvage {
             let only = BTreeSet::from([node]);
             let members =
                 |at| MemberSets { position: Some(at), voters: vec![only.clone()], nodes: only.clone() }.encode();
+            let pause = |index: &Index| index.begin_paused(PauseCause::Salvage, self.seams.clock.unix_millis());
             let position = match held.remove(&group) {
                 Some(index) => {
                     lost.extend(self.drop_lost_objects(&index, absent.remove(&group).unwrap_or_default()).await?);
                     index.forget_coding(self.seams.clock.unix_millis()).map_err(failed)?;
+                    pause(&index).map_err(failed)?;
                     let position = Position { index: start, ..index.applied().position.unwrap_or_default() };
                     let change = |root: &mut RootRecord| {
                         root.layout.map = map.clone();
@@ -284,6 +297,7 @@ impl Salvage {
                     index
                         .begin_empty(position, &members(position), &buckets, self.seams.clock.unix_millis())
                         .map_err(failed)?;
+                    pause(&index).and_then(|()| index.persist()).map_err(failed)?;
                     position
                 }
             };

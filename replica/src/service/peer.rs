@@ -39,6 +39,7 @@ use crate::custody::intact::{self, CHECK_FILES};
 use crate::custody::leases::LEASE;
 use crate::custody::missing;
 use crate::custody::pending::spot_check;
+use crate::custody::probe::{self, PROBE};
 use crate::custody::report::{self, REPORT};
 use crate::custody::share::{self, HOLDS_SHARE};
 use crate::custody::survey::{self, EXAMINE};
@@ -47,7 +48,7 @@ use crate::erasure::assemble;
 use crate::erasure::recode::confirm::{self, CONFIRM_COPIES};
 use crate::erasure::restore::{self, RESTORE};
 use crate::member::marks::MARKS;
-use crate::plan::change::PLACE;
+use crate::plan::change::{NEXT_NODE_ID, PLACE};
 use crate::raft::message::{
     APPEND, Append, Appended, LeadershipTransfer, ROUND, RoundRequest, RoundResponse, SNAPSHOT, TRANSFER, VOTE,
     VoteQuery, VoteReply,
@@ -163,6 +164,7 @@ pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> 
             Ok((encode(&balance), Body::empty()))
         }
         .boxed(),
+        NEXT_NODE_ID => async move { Ok((encode(&place::next_node_id(&handler).await?), Body::empty())) }.boxed(),
         PLACE => async move {
             let placed = place::handle(&handler, decode(&head)?, Instant::now() + super::DEFAULT_TIMEOUT).await?;
             Ok((encode(&placed), Body::empty()))
@@ -198,6 +200,9 @@ pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> 
         INTACT_FORM_PATH => {
             async move { Ok((encode(&fetch::intact_form(&handler.custody, decode(&head)?).await?), Body::empty())) }
                 .boxed()
+        }
+        PROBE => {
+            async move { Ok((encode(&probe::respond(&handler.custody, decode(&head)?).await?), Body::empty())) }.boxed()
         }
         EXAMINE => {
             async move { Ok((encode(&survey::examine(&handler.custody, decode(&head)?).await?), Body::empty())) }

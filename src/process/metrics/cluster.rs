@@ -7,6 +7,7 @@ use holdfast_wire::metrics::{MetricsPage, unlabeled};
 
 use crate::cluster::status::clocks::TimeState;
 use crate::cluster::status::disks::{DiskState, DiskView};
+use crate::cluster::status::expiry::ExpiryState;
 use crate::cluster::status::rebuild::RebuildView;
 use crate::cluster::status::storage::StorageStatus;
 use crate::cluster::status::{ClusterStatus, Health, MemberView, NodeView, RaftGroupView};
@@ -110,6 +111,11 @@ pub fn collect(page: &mut MetricsPage<'_>, status: &ClusterStatus) -> fmt::Resul
         "holdfast_cluster_time_doubt",
         "The cluster time: 0 agreed, 1 unconfirmed, 2 disputed.",
         doubt.into_iter().flat_map(unlabeled),
+    )?;
+    page.gauge(
+        "holdfast_expiry_paused",
+        "Whether expiry and history trimming are paused, at least in some shards.",
+        status.expiry.iter().flat_map(|expiry| unlabeled(u64::from(expiry.state != ExpiryState::Running))),
     )?;
     for (name, help, read) in NODES {
         page.gauge(

@@ -63,6 +63,8 @@ pub enum Table {
     Expiry = 0x30,
     /// Reindexing progress of buckets whose lifecycle rules have changed.
     Reindex = 0x31,
+    /// Whether expiry is paused.
+    ExpirySwitch = 0x32,
     /// Object data that is stored inline in the index.
     Bodies = 0x40,
     /// Remotes, which are other S3 stores.
@@ -101,6 +103,10 @@ pub enum Table {
     Resumptions = 0x67,
     /// The role that planned switches have given to all members of the site.
     SiteTerm = 0x68,
+    /// The shard's present run of changes to paired buckets, followed by the earlier ones.
+    Timeline = 0x69,
+    /// The positions that the shards of other sites are known to have had.
+    Witnessed = 0x6a,
     /// The window, horizon and counters of each bucket's history.
     Histories = 0x70,
     /// The changes of current objects, and the removed objects, of buckets that have a history, by time.
@@ -109,6 +115,8 @@ pub enum Table {
     LastChanges = 0x72,
     /// Running totals of the writes and deletes of buckets that have a history, by time.
     Activity = 0x73,
+    /// The setbacks of the clock that each bucket's history has seen.
+    Setbacks = 0x74,
 }
 
 impl Table {
@@ -143,6 +151,7 @@ impl Table {
         Self::Coding,
         Self::Expiry,
         Self::Reindex,
+        Self::ExpirySwitch,
         Self::Bodies,
         Self::Remotes,
         Self::Migrations,
@@ -162,10 +171,13 @@ impl Table {
         Self::Replications,
         Self::Resumptions,
         Self::SiteTerm,
+        Self::Timeline,
+        Self::Witnessed,
         Self::Histories,
         Self::History,
         Self::LastChanges,
         Self::Activity,
+        Self::Setbacks,
     ];
 
     /// The table of a key without group and generation.

@@ -60,8 +60,11 @@ impl Placements {
             | Table::Requests
             | Table::Format
             | Table::Reindex
+            | Table::ExpirySwitch
             | Table::Resumptions
+            | Table::Setbacks
             | Table::SiteTerm
+            | Table::Timeline
             | Table::FinishedAt
             | Table::Bodies => Ok(RowOwner::Both),
             Table::Trash
@@ -76,6 +79,7 @@ impl Placements {
             | Table::Site
             | Table::SiteProgress
             | Table::SiteStage
+            | Table::Witnessed
             | Table::RetiredEras
             | Table::Replications => Ok(RowOwner::Parent),
             Table::History | Table::LastChanges if PlantedBug::HistoryLostInSplit.is_planted() => Ok(RowOwner::Parent),

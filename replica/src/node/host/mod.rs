@@ -3,6 +3,7 @@
 mod groups;
 mod hosted;
 mod leaving;
+mod log_owner;
 mod metrics;
 mod rollback_check;
 mod split_child;
@@ -207,6 +208,7 @@ impl Host {
     /// Starts the groups and then the workers. Returns when the node is stopped.
     pub async fn run(&self) {
         let (hosted, workers) = (&self.hosted, &self.handler.workers);
+        hosted.log.set_owner(Arc::new(log_owner::OwningNode::of(self)));
         if let Err(error) = self.handler.divergence.load() {
             hosted.health.fail(format!("cannot read the file `diverged` in {}: {error}", self.config.data.display()));
             return;

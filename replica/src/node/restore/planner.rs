@@ -8,6 +8,7 @@ use holdfast_wire::erasure::CodeWidth;
 use holdfast_wire::heartbeat::{Layout, NodeInfo};
 use holdfast_wire::id::{ClusterId, Epoch, GroupId, NodeId};
 use holdfast_wire::placement::{GroupPlacement, ShardMap};
+use holdfast_wire::trailing::TrailingField;
 
 use super::fit::{Disks, Room, Shortage};
 use super::plan::{PlannedGroup, RestorePlan};
@@ -75,11 +76,7 @@ impl<'a> Planner<'a> {
         }
         installer.finish().map_err(failed)?;
         let old = root.root().ok_or(RestoreError::NoGroup(GroupId::ROOT))?;
-        let mut sources = Vec::new();
-        for place in &old.layout.map.groups {
-            let group = backup.groups.iter().find(|group| group.id == place.group);
-            sources.push((place.clone(), *group.ok_or(RestoreError::NoGroup(place.group))?));
-        }
+        let sources = backup.snapshots_of(&old.layout.map)?;
         peers.sort();
         let node = |(id, (name, address))| NodeInfo { id: NodeId(id), name, address, version: config.version.clone() };
         let nodes: Vec<NodeInfo> = (old.next_node.0..).zip(peers).map(node).collect();
@@ -110,6 +107,7 @@ impl<'a> Planner<'a> {
             buckets: self.root.buckets().iter().map(|bucket| bucket.id).collect(),
             now_ms: seams.clock.unix_millis(),
             former_replicas: self.old.replicas,
+            pauses_expiry: TrailingField(Some(true)),
         })
     }
 
