@@ -48,6 +48,8 @@ pub enum AdminError {
     Operation(#[from] OperationError),
     #[error("too many concurrent changes: try again")]
     Contention,
+    #[error("no expiry can be set while the clocks of the cluster disagree: see `holdfast cluster status`")]
+    TimeInDoubt,
     /// The operation failed after it had made the changes in `done`.
     #[error("{error}; already applied: {}", done.join(", "))]
     Partial { done: Vec<String>, error: Box<AdminError> },
@@ -91,7 +93,7 @@ impl AdminError {
                 StatusCode::BAD_REQUEST
             }
             Self::Operation(error) => operation_status(error),
-            Self::Contention => StatusCode::SERVICE_UNAVAILABLE,
+            Self::Contention | Self::TimeInDoubt => StatusCode::SERVICE_UNAVAILABLE,
             Self::Partial { error, .. } => error.status(),
             Self::Resource { status, .. } => *status,
         }

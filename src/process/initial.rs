@@ -100,7 +100,9 @@ impl Worker for Provisioner {
         if let Some(error) = error {
             activity.failed(&error);
             match error {
-                AdminError::Operation(_) | AdminError::Contention => return Next::After(PROVISION_RETRY_DELAY),
+                AdminError::Operation(_) | AdminError::Contention | AdminError::TimeInDoubt => {
+                    return Next::After(PROVISION_RETRY_DELAY);
+                }
                 AdminError::Remote { .. } => {
                     tracing::warn!(%error, "provisioning failed on a remote store; will retry");
                     spec.drop_identities();

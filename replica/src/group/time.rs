@@ -95,8 +95,8 @@ fn time_use(command: &Command, index: &Index) -> TimeUse {
         Command::InstallBucket(bucket) if moves_horizon(bucket, index) => TimeUse::Expires,
         Command::InstallBuckets(buckets) if buckets.iter().any(|it| moves_horizon(it, index)) => TimeUse::Expires,
         Command::Root(
-            RootCommand::ChangeReplication { change: ReplicationChange::Fence { .. }, .. }
-            | RootCommand::ChangeSite(SiteChange::Fence { .. }),
+            RootCommand::ChangeReplication { change: ReplicationChange::Fence, .. }
+            | RootCommand::ChangeSite(SiteChange::Fence),
         ) => TimeUse::Incidental,
         Command::Root(
             RootCommand::CreateBucket { .. }

@@ -222,6 +222,7 @@ async fn answer(handler: &Handler, group: &Arc<RaftGroup>, read: Read, asked: Op
             let scan = CensusScan::new(reader.clone(), bucket).map_err(CallError::unavailable)?;
             Ok((Response::Done, census::body(scan)))
         }
+        Read::Overdue { .. } if !handler.member.knows_the_time() => Err(CallError::unavailable("the time is in doubt")),
         Read::Overdue { limit } => {
             let now_ms = handler.member.now_ms();
             let overdue = blocking(|| index.overdue(now_ms, limit as usize)).map_err(CallError::unavailable)?;

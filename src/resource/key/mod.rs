@@ -139,7 +139,10 @@ pub fn changes(
         sealed,
         enabled: update.enabled.or(known.map(|key| key.enabled)).unwrap_or(true),
         expires_ms: match update.expires {
-            Some(text) => timestamp::parse(text, now_ms)?,
+            Some(text) => match timestamp::parse(text, now_ms)? {
+                Some(_) if admin.seams.clock.doubt().is_some() => return Err(AdminError::TimeInDoubt),
+                expires_ms => expires_ms,
+            },
             None => known.and_then(|key| key.expires_ms),
         },
         created_ms: known.map_or(now_ms, |key| key.created_ms),
