@@ -116,7 +116,7 @@ pub fn changes(
     id: &str,
     update: KeyUpdate<'_>,
 ) -> Result<Vec<IdentityChange>, AdminError> {
-    let (known, now_ms) = (now.keys.get(id), admin.seams.clock.bounds().earliest_ms);
+    let (known, now_ms) = (now.keys.get(id), admin.seams.clock.unix_millis());
     let missing = || AdminError::NoSuch { kind: EntityKind::Key, name: id.to_owned() };
     let user = update.user.or(known.map(|key| key.user.as_str())).ok_or_else(missing)?;
     let stored_policy = known.and(records::key_policy(now, id));
@@ -139,7 +139,10 @@ pub fn changes(
         sealed,
         enabled: update.enabled.or(known.map(|key| key.enabled)).unwrap_or(true),
         expires_ms: match update.expires {
-            Some(text) => timestamp::parse(text, now_ms)?,
+            Some(text) => match timestamp::parse(text, now_ms)? {
+                Some(_) if admin.seams.clock.doubt().is_some() => return Err(AdminError::TimeInDoubt),
+                expires_ms => expires_ms,
+            },
             None => known.and_then(|key| key.expires_ms),
         },
         created_ms: known.map_or(now_ms, |key| key.created_ms),
