@@ -16,10 +16,10 @@ use holdfast_wire::id::BlobId;
 use holdfast_wire::seam::Seams;
 use indicatif::ProgressBar;
 
-use super::BackupError;
 use super::chunk::RowsFile;
 use super::store::BackupStore;
 use super::trailer::{self, CheckedFile};
+use super::{BackupError, names};
 use crate::command::print::Stream::Stderr;
 
 /// The most blobs in a window. Up to twice as many are in memory, at 32 bytes each.
@@ -51,7 +51,7 @@ impl ListedBlob {
 pub struct Window {
     /// The directory that has their files.
     pub directory: String,
-    ids: RangeInclusive<u128>,
+    pub ids: RangeInclusive<u128>,
     /// In the order of their IDs.
     pub blobs: Vec<ListedBlob>,
 }
@@ -151,12 +151,19 @@ impl<'a> BlobSet<'a> {
     }
 
     /// Deletes the scratch files. Any that stay are deleted by a later removal of backups.
-    pub async fn discard(self) {
+    pub async fn discard(mut self) {
+        self.clear().await;
+    }
+
+    /// Empties a set that has not been read yet. It is then usable even after an error.
+    pub async fn clear(&mut self) {
         if self.runs != [0; 256]
             && let Err(error) = remove_all(self.store, &self.scratch, |_| true).await
         {
             Stderr.line(format!("warning: failed to delete scratch files; `backup prune` deletes them: {error}"));
         }
+        self.runs = [0; 256];
+        self.buffer.clear();
     }
 
     /// Deletes the scratch files of commands that started before this time, and those of earlier releases.
@@ -230,7 +237,13 @@ async fn remove_all(
 ) -> Result<(), BackupError> {
     let mut pages = store.pages(directory);
     while let Some(page) = pages.try_next().await? {
-        let removing = page.iter().filter(|(path, _)| chosen(path)).map(|(path, _)| store.remove(path));
+        let files = page.iter().filter(|(path, _)| names::is_scratch(path) && chosen(path));
+        let removing = files.map(|(path, size)| async move {
+            if trailer::is_present(store, path, *size).await? == Some(true) {
+                store.remove(path).await?;
+            }
+            Ok::<_, BackupError>(())
+        });
         futures::stream::iter(removing).buffer_unordered(PARALLEL).try_collect::<()>().await?;
     }
     Ok(())

@@ -9,10 +9,11 @@ use holdfast_wire::seam::Seams;
 use serde::{Deserialize, Serialize};
 
 use super::blob_set::BlobSet;
+use super::listing::{self, BackupListing};
 use super::manifest::{self, Manifest};
 use super::store::BackupStore;
 use super::sweep::BlobSweep;
-use super::{BackupError, draft, missing, order};
+use super::{BackupError, draft, missing, names, order};
 use crate::command::progress;
 
 /// The number of passes that other commands may interrupt before the blobs are left to the next prune.
@@ -42,12 +43,11 @@ pub struct RemovedBackups {
     pub last_holders: Vec<String>,
     /// The running or interrupted backups that stay.
     pub unfinished: Vec<String>,
+    /// The number of unreferenced files that are named like blobs, and stay because nothing shows that Holdfast wrote them.
+    pub unrecognized: u64,
     /// Whether some of the work is left to the next prune, because other commands kept changing the location.
     pub deferred: bool,
 }
-
-/// The paths and sizes of the files of each backup.
-type BackupListing = BTreeMap<String, BTreeMap<String, u64>>;
 
 /// Deletes the selected backups, and all blobs that are then unreferenced.
 pub async fn remove(
@@ -56,10 +56,11 @@ pub async fn remove(
     seams: &Seams,
 ) -> Result<RemovedBackups, BackupError> {
     manifest::check(store, false).await?;
+    store.check_overlap().await?;
     let mut removed = RemovedBackups { deferred: true, ..RemovedBackups::default() };
 
     if let BackupSelection::Named(names) = selection {
-        let listing = list(store).await?;
+        let listing = only_backups(store, &listing::candidates(store).await?).await?;
         if let Some(unknown) = names.iter().find(|name| !listing.contains_key(*name)) {
             return Err(BackupError::NoSuchBackup(unknown.clone()));
         }
@@ -71,8 +72,10 @@ pub async fn remove(
 
     for _ in 0..PASSES {
         let mut referenced = BlobSet::new(store, seams);
-        let result = pass(store, selection, seams, &mut referenced, &mut removed).await;
+        let mut released = BlobSet::new(store, seams);
+        let result = pass(store, selection, seams, &mut referenced, &mut released, &mut removed).await;
         referenced.discard().await;
+        released.discard().await;
         match result {
             Ok(()) => return Ok(RemovedBackups { deferred: false, ..removed }),
             // Another command has added a backup, or deleted one that this pass meant to retain.
@@ -92,10 +95,12 @@ async fn pass(
     selection: &BackupSelection,
     seams: &Seams,
     referenced: &mut BlobSet<'_>,
+    released: &mut BlobSet<'_>,
     removed: &mut RemovedBackups,
 ) -> Result<(), BackupError> {
-    let mut listing = list(store).await?;
-    let selected = match selection {
+    let mut candidates = listing::candidates(store).await?;
+    let listing = only_backups(store, &candidates).await?;
+    let selected: BTreeSet<String> = match selection {
         BackupSelection::Named(names) => names.iter().filter(|name| !removed.backups.contains(name)).cloned().collect(),
         BackupSelection::AllBut(keep) => {
             let finished = manifest::list(store).await?;
@@ -108,34 +113,38 @@ async fn pass(
             expired
         }
     };
-    listing.retain(|name, _| !selected.contains(name));
+    candidates.retain(|name, _| !selected.contains(name));
+    let (expired, retained): (BackupListing, BackupListing) =
+        listing.into_iter().partition(|(name, _)| selected.contains(name));
 
     // Read the retained backups before deleting anything: damaged rows would make blobs look unreferenced.
-    removed.unfinished = collect(store, &listing, referenced).await?;
+    removed.unfinished = collect(store, &retained, referenced).await?;
+    collect_released(&expired, released).await;
     for name in selected {
         draft::delete(store, &name).await?;
         removed.backups.push(name);
     }
 
-    let known = listing.into_values().flat_map(BTreeMap::into_keys).collect();
-    BlobSweep { store, seams, known, removed }.run(referenced).await
+    let known = candidates.into_values().flat_map(BTreeMap::into_keys).collect();
+    BlobSweep { store, seams, known, removed }.run(referenced, released).await
 }
 
-async fn list(store: &dyn BackupStore) -> Result<BackupListing, BackupError> {
-    let mut listing = BackupListing::new();
-    for (path, size) in store.list(manifest::BACKUPS).await? {
-        if let Some(name) = manifest::backup_at(&path) {
-            listing.entry(name.to_owned()).or_default().insert(path.clone(), size);
+/// Drops the directories of other programs.
+async fn only_backups(store: &dyn BackupStore, candidates: &BackupListing) -> Result<BackupListing, BackupError> {
+    let mut backups = BackupListing::new();
+    for (name, files) in candidates {
+        if listing::is_backup(store, candidates, name).await? {
+            backups.insert(name.clone(), files.clone());
         }
     }
-    Ok(listing)
+    Ok(backups)
 }
 
 /// The unfinished backups that started before `keep` finished ones of their cluster. Those of earlier releases, and
 /// partly deleted ones, have no claim that tells their cluster.
 fn superseded(listing: &BackupListing, finished: &[Manifest], keep: usize, now_ms: u64) -> BTreeSet<String> {
     let is_superseded = |(name, files): &(&String, &BTreeMap<String, u64>)| {
-        let cluster = files.keys().find_map(|path| draft::claimed_for(path));
+        let cluster = files.keys().find_map(|path| names::claimed_for(path));
         let later = finished.iter().filter(|backup| {
             backup.name > **name && backup.created_ms <= now_ms && cluster.is_none_or(|id| id == backup.cluster)
         });
@@ -179,4 +188,19 @@ async fn collect(
     }
     bar.finish_and_clear();
     Ok(unfinished)
+}
+
+/// Adds the blobs of backups that are about to be deleted to `released`. Neither damaged rows nor a full location may
+/// prevent that deletion.
+async fn collect_released(listing: &BackupListing, released: &mut BlobSet<'_>) {
+    let bar = progress::bar("rows", listing.values().flat_map(BTreeMap::values).sum());
+    for (name, files) in listing {
+        for group in files.keys().filter_map(|path| manifest::group_at(path)) {
+            if let Err(error) = released.extend_from_rows(name, group, &bar).await {
+                tracing::debug!(name, group, %error, "failed to list the blobs of a backup; their trailers are read instead");
+                released.clear().await;
+            }
+        }
+    }
+    bar.finish_and_clear();
 }

@@ -15,13 +15,15 @@
 use std::collections::BTreeSet;
 
 use futures::{StreamExt, TryStreamExt};
+use holdfast_wire::id::BlobId;
 use holdfast_wire::seam::Seams;
 
 use super::blob_files::{self, BlobFiles};
 use super::blob_set::BlobSet;
+use super::orphans::{Orphan, OrphanFilter};
 use super::remove::RemovedBackups;
 use super::store::BackupStore;
-use super::{BackupError, manifest, trailer};
+use super::{BackupError, manifest, names, trailer};
 use crate::command::print::Stream::Stderr;
 use crate::command::progress;
 
@@ -32,12 +34,13 @@ const BATCH: usize = if cfg!(test) { 2 } else { 1000 };
 const PARALLEL: usize = 8;
 /// Releases up to 0.2.0 announce no files. They keep this one while they delete, and leave it if they are killed.
 const OLD_MARKER: &str = "removing";
+const OLD_MARKER_CONTENT: &[u8] = b"old backups are being removed\n";
 pub const OLD_MARKER_HOURS: u64 = 3;
 
 /// The files that a sweep may delete at any later time.
 pub async fn announced(store: &dyn BackupStore) -> Result<BTreeSet<String>, BackupError> {
     let mut files = BTreeSet::new();
-    for (path, _) in store.list(ANNOUNCEMENTS).await? {
+    for (path, _) in store.list(ANNOUNCEMENTS).await?.into_iter().filter(|(path, _)| names::is_announcement(path)) {
         match trailer::load::<Vec<String>>(store, path).await {
             Ok(batch) => files.extend(batch.unwrap_or_default()),
             Err(error @ BackupError::Damaged { .. }) => {
@@ -55,7 +58,11 @@ pub async fn check_old_marker(store: &dyn BackupStore, now_ms: u64) -> Result<()
     if written_ms.abs_diff(now_ms) < OLD_MARKER_HOURS * 3_600_000 {
         return Err(BackupError::Removing(store.url().to_owned()));
     }
-    Ok(store.remove(OLD_MARKER).await?)
+
+    if manifest::whole(store, OLD_MARKER).await?.as_deref() == Some(OLD_MARKER_CONTENT) {
+        store.remove(OLD_MARKER).await?;
+    }
+    Ok(())
 }
 
 /// One pass over all blobs.
@@ -68,38 +75,63 @@ pub struct BlobSweep<'a> {
 }
 
 impl BlobSweep<'_> {
-    /// Deletes the files of all blobs that are not `referenced`.
+    /// Deletes the files of all blobs that are not `referenced`. `released` has those of the backups just deleted.
     ///
     /// # Errors
     /// [`BackupError::Busy`] if a backup has written files that are not `known`.
-    pub async fn run(mut self, referenced: &mut BlobSet<'_>) -> Result<(), BackupError> {
+    pub async fn run(mut self, referenced: &mut BlobSet<'_>, released: &mut BlobSet<'_>) -> Result<(), BackupError> {
         let files = BlobFiles::load(self.store).await?;
         let bar = progress::counter("removing");
         let mut orphans = Vec::new();
+        let mut filter = OrphanFilter::default();
 
-        while let Some(window) = referenced.next_window().await? {
-            let spares = files.spares.iter().filter(|(blob, _)| window.rules_out(**blob));
-            orphans.extend(spares.flat_map(|(_, spares)| spares.clone()));
+        // The two sets divide the IDs differently. Each round takes the IDs that both windows cover.
+        let mut referenced_window = referenced.next_window().await?;
+        let mut released_window = released.next_window().await?;
+        while let Some((kept, freed)) = referenced_window.as_ref().zip(released_window.as_ref()) {
+            let orphan = |blob: BlobId, path: String, size: u64| {
+                let is_orphan = kept.rules_out(blob) && freed.ids.contains(&blob.0);
+                is_orphan.then(|| Orphan { path, size, is_released: freed.position(blob).is_some() })
+            };
+            for (blob, spares) in &files.spares {
+                orphans.extend(spares.iter().filter_map(|(path, size)| orphan(*blob, path.clone(), *size)));
+            }
 
-            let mut pages = self.store.pages(&window.directory);
-            while let Some(mut page) = pages.try_next().await? {
-                page.retain(|(path, _)| manifest::blob_at(path).is_none_or(|blob| window.rules_out(blob)));
-                orphans.extend(page);
+            let directory = std::cmp::max_by_key(&kept.directory, &freed.directory, |directory| directory.len());
+            let mut pages = self.store.pages(directory);
+            while let Some(page) = pages.try_next().await? {
+                orphans
+                    .extend(page.into_iter().filter_map(|(path, size)| orphan(manifest::blob_at(&path)?, path, size)));
                 while orphans.len() >= BATCH {
-                    self.delete(&orphans.split_off(orphans.len() - BATCH), &files).await?;
+                    let own = filter.own_files(self.store, &orphans.split_off(orphans.len() - BATCH)).await;
+                    self.delete(&own, &files).await?;
                     bar.set_position(self.removed.bytes);
                 }
+            }
+
+            let order = kept.ids.end().cmp(freed.ids.end());
+            if order.is_le() {
+                referenced_window = referenced.next_window().await?;
+            }
+            if order.is_ge() {
+                released_window = released.next_window().await?;
             }
         }
 
         for batch in orphans.chunks(BATCH) {
-            self.delete(batch, &files).await?;
+            let own = filter.own_files(self.store, batch).await;
+            self.delete(&own, &files).await?;
         }
         bar.finish_and_clear();
+        self.removed.unrecognized = filter.finish()?;
         Ok(())
     }
 
     async fn delete(&mut self, batch: &[(String, u64)], files: &BlobFiles) -> Result<(), BackupError> {
+        if batch.is_empty() {
+            return Ok(());
+        }
+
         let store = self.store;
         let announcement = format!("{ANNOUNCEMENTS}{:032x}", self.seams.random.next_u128());
         let paths: Vec<&String> = batch.iter().map(|(path, _)| path).collect();

@@ -25,7 +25,7 @@ use holdfast_wire::migration::MigrationChange;
 use holdfast_wire::object::NewBody;
 use holdfast_wire::placement::{HashRange, Placement};
 use holdfast_wire::remote::Remote;
-use holdfast_wire::replication::ReplicationChange;
+use holdfast_wire::replication::{ReplicationChange, WitnessChange};
 use holdfast_wire::request::{ObjectPin, RootRefusal, Write, WriteOutcome};
 use holdfast_wire::site::{SiteChange, SiteTerm};
 use holdfast_wire::split::Split;
@@ -401,6 +401,8 @@ pub enum RootCommand {
     EditIdentities { expect: u64, edits: Vec<IdentityEdit> },
     /// Pauses or resumes expiry. The change is pending until the root group applies [`Command::InstallExpiry`] for it.
     SwitchExpiry { paused: bool },
+    /// Changes the positions that the shards of other sites are known to have had.
+    Witness(WitnessChange),
 }
 
 /// Counts of what lifecycle rules have expired.

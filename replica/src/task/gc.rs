@@ -208,6 +208,7 @@ impl GarbageCollector {
         // A change of leader applies an entry, so the group does not stay idle if this node becomes its leader.
         Ok(!index.trash(cursor, before(self.settings.grace), 1)?.is_empty()
             || group.leads() && index.reader().is_collectable(at_ms.saturating_sub(TRASH_MS))?
+            || group.leads() && !index.unrecorded_setbacks(at_ms)?.is_empty()
             || group.leads()
                 && !index.is_expiry_paused()
                 && (index.reader().forget_batch(before(self.settings.undelete), 1)?.is_some()
@@ -226,6 +227,9 @@ impl GarbageCollector {
             && let Err(error) = self.trim_histories(group).await
         {
             tracing::debug!(group = %group.id(), error, "failed to trim the history of a bucket; will retry");
+            activity.failed_in(group.id(), error);
+        }
+        if let Err(error) = group.index().end_purge_gap(self.custody.member.now_ms()) {
             activity.failed_in(group.id(), error);
         }
         let purged = group.index().take_purge_count();
@@ -267,9 +271,12 @@ impl GarbageCollector {
     async fn trim_histories(&self, group: &RaftGroup) -> Result<(), String> {
         let now_ms = self.custody.member.now_ms();
         let until = Instant::now() + PURGE_TIME_BUDGET;
+        let mut setbacks = group.index().unrecorded_setbacks(now_ms).map_err(|error| error.to_string())?;
         loop {
-            let due = group.index().due_histories(now_ms);
-            if due.is_empty() || group.index().is_expiry_paused() {
+            let mut due =
+                if group.index().is_expiry_paused() { Vec::new() } else { group.index().due_histories(now_ms) };
+            due.append(&mut setbacks);
+            if due.is_empty() {
                 return Ok(());
             }
             for bucket in due {

@@ -31,7 +31,9 @@ use crate::identity::{Identities, IdentityUpdate};
 use crate::migration::{KeyStates, Migration};
 use crate::object::{Object, Part, Upload};
 use crate::remote::Remotes;
-use crate::replication::{DatedRecords, KeyView, ReplicationProgress, VersionDelivery};
+use crate::replication::{
+    DatedRecords, KeyView, ReplicationProgress, TimelinePosition, VersionDelivery, WitnessedPositions,
+};
 use crate::site::{SiteLink, SiteReading, SiteSettings};
 pub use crate::trailing::{OmittedField, TrailingField};
 use crate::usage::BucketUsage;
@@ -206,6 +208,8 @@ pub enum Response {
         ack: AckMode,
         /// The outcome is that of an earlier attempt, and no entry names the blob of this one.
         unused_blob: bool,
+        /// The outcome is that of an earlier attempt. Releases before protocol version 6 do not say.
+        is_repeat: TrailingField<bool>,
     },
     /// To [`RootRequest::SiteSettings`]. The settings have no identities; those follow from the update.
     SiteSettings(Box<SiteSettings>, Box<IdentityUpdate>),
@@ -225,4 +229,8 @@ pub enum Response {
     Expiry(ExpirySwitch),
     /// To [`Read::Overdue`].
     Overdue(ShardOverdue),
+    /// To [`Write::Replicate`] in a shard that has a timeline. The position includes the write.
+    Replicated { outcome: WriteOutcome, ack: AckMode, position: Box<TimelinePosition> },
+    /// To [`RootRequest::Witnessed`]; `None` if the scope has no partner.
+    Witnessed(Option<Box<WitnessedPositions>>),
 }

@@ -103,6 +103,10 @@ pub enum Table {
     Resumptions = 0x67,
     /// The role that planned switches have given to all members of the site.
     SiteTerm = 0x68,
+    /// The shard's present run of changes to paired buckets, followed by the earlier ones.
+    Timeline = 0x69,
+    /// The positions that the shards of other sites are known to have had.
+    Witnessed = 0x6a,
     /// The window, horizon and counters of each bucket's history.
     Histories = 0x70,
     /// The changes of current objects, and the removed objects, of buckets that have a history, by time.
@@ -111,6 +115,8 @@ pub enum Table {
     LastChanges = 0x72,
     /// Running totals of the writes and deletes of buckets that have a history, by time.
     Activity = 0x73,
+    /// The setbacks of the clock that each bucket's history has seen.
+    Setbacks = 0x74,
 }
 
 impl Table {
@@ -165,10 +171,13 @@ impl Table {
         Self::Replications,
         Self::Resumptions,
         Self::SiteTerm,
+        Self::Timeline,
+        Self::Witnessed,
         Self::Histories,
         Self::History,
         Self::LastChanges,
         Self::Activity,
+        Self::Setbacks,
     ];
 
     /// The table of a key without group and generation.

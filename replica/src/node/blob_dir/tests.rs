@@ -66,6 +66,10 @@ fn a_new_directory_must_be_empty_and_on_a_disk_of_its_own() {
     assert!(matches!(on_one_disk, Err(BlobDirError::Unmounted { .. })));
     disk.create_dir_all("/srv/hdd/lost+found".as_ref()).unwrap();
     assert_eq!(verdict(&disk, Some(HDD)).unwrap(), BlobDirState::New);
+    for (content, is_empty) in [("a foreign file", false), (PROBE, true)] {
+        file::replace(&disk, "/srv/hdd/probe".as_ref(), content.as_bytes()).unwrap();
+        assert_eq!(verdict(&disk, Some(HDD)).is_ok(), is_empty);
+    }
     disk.create_dir_all("/srv/hdd/1".as_ref()).unwrap();
     assert!(matches!(verdict(&disk, Some(HDD)), Err(BlobDirError::NotEmpty { .. })));
 }
@@ -160,6 +164,17 @@ async fn an_interrupted_move_leaves_the_blobs_whole_in_one_place_and_can_be_repe
             }
         }
     }
+}
+
+#[tokio::test]
+async fn a_move_fails_if_the_new_disk_has_other_bytes_than_its_cache() {
+    let (disk, _) = node(None).await;
+    let part = Path::new(HDD).join("staging/move-0.part");
+    let rot = |_| disk.corrupt(&part, |bytes| bytes[4999] ^= 1).and_then(|()| disk.hide_damage(&part)).unwrap();
+
+    let planned = BlobMove::plan(Arc::new(disk.process()), config(Some(HDD))).unwrap().unwrap();
+    assert!(planned.run(&OsRandom, &rot).is_err());
+    assert_whole(&start(&disk, None).await.unwrap()).await;
 }
 
 #[tokio::test]
