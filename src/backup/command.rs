@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use clap::{Args, Subcommand, value_parser};
 use holdfast_replica::file::RealFiles;
+use holdfast_wire::format::EXPIRY_PAUSE_FORMAT;
 use holdfast_wire::seam::Seams;
 use time::OffsetDateTime;
 use time::macros::format_description;
@@ -224,6 +225,10 @@ async fn remove(location: BackupLocation, choice: BackupSelection, output: Outpu
         for name in &removed.unfinished {
             text += &format!("kept {name}: it is still running or was interrupted\n");
         }
+        if removed.unrecognized > 0 {
+            let count = removed.unrecognized;
+            text += &format!("kept {count} files that are named like blobs, but may not be Holdfast's\n");
+        }
         if removed.deferred {
             text += "other commands kept changing the location, so the next prune deletes the rest\n";
         }
@@ -283,13 +288,15 @@ fn summary(restored: &Restored, (name, data, address): &(String, PathBuf, String
     };
     format!(
         "restored {} of cluster {}: {} groups, {} blobs of {} bytes, all verified\n{skipped}{}{} is now node {name} \
-         ({address}) of a new cluster: start it first, and then the other nodes on empty directories\n",
+         ({address}) of a new cluster: start it first, and then the other nodes on empty directories\n\
+         its nodes and gateways need a release with data format {EXPIRY_PAUSE_FORMAT}, whichever made the backup\n{}\n",
         restored.name,
         restored.from_cluster,
         restored.groups,
         restored.blobs,
         restored.blob_bytes,
         restored.factor.warning(),
-        data.display()
+        data.display(),
+        restored.notice
     )
 }

@@ -1,6 +1,7 @@
 //! A handle with which any process observes the cluster and sends requests to its groups and nodes.
 
 mod error;
+mod expiry;
 pub mod key_check;
 pub mod keys;
 pub mod machines;
@@ -36,6 +37,7 @@ use tokio::time::Instant;
 
 pub use self::error::{OperationError, RemovalRisk};
 use self::key_check::KeyCheck;
+use self::status::expiry::ExpiryView;
 use self::status::history::StatusHistory;
 use self::status::storage::StorageSample;
 use self::status::{ClusterStatus, Health};
@@ -55,6 +57,8 @@ pub struct Cluster {
     clock: Arc<dyn Clock>,
     since: Arc<Mutex<StatusHistory>>,
     storage: Arc<Mutex<StorageSample>>,
+    /// `None` until the switch has been read.
+    expiry: Arc<Mutex<Option<ExpiryView>>>,
     /// The remotes that this process's gateway uses.
     remotes: Option<Arc<RemoteRegistry>>,
     /// The failing remotes that hold no bucket's objects, such as destinations of replication. The cluster serves every
@@ -77,6 +81,7 @@ impl Cluster {
             clock,
             since,
             storage,
+            expiry: Arc::default(),
             remotes: None,
             dispensable: Arc::default(),
             key_check: None,
@@ -103,6 +108,9 @@ impl Cluster {
         let view = self.view()?;
         let mut status = ClusterStatus::seen(&view, &mut self.since.lock(), self.clock.unix_millis());
         status.add_storage(&self.storage.lock());
+        if let Some(expiry) = self.expiry.lock().clone() {
+            status.add_expiry(expiry);
+        }
         for (name, trouble) in self.remotes.iter().flat_map(|remotes| remotes.errors()) {
             if !self.dispensable.lock().contains(&name) {
                 status.problem(Health::Degraded, format!("remote {name}: {trouble}"));

@@ -12,7 +12,6 @@ mod buckets;
 mod core;
 mod delete;
 mod deletion;
-mod erasure;
 mod feed;
 mod format;
 mod gather;
@@ -33,6 +32,7 @@ mod retry;
 mod scatter;
 mod seals;
 mod site;
+mod switches;
 mod timeline;
 mod upload;
 mod write;
@@ -111,6 +111,8 @@ pub struct WriteResult {
     pub ack: AckMode,
     /// The write repeated an earlier one, so the caller has to reclaim the blob that it has uploaded.
     pub unused_blob: bool,
+    /// The outcome is that of an earlier attempt of the client's request.
+    pub is_repeat: bool,
     /// For a step of replication, a position of the shard that includes it.
     pub position: Option<Box<TimelinePosition>>,
 }

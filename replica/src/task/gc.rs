@@ -207,10 +207,12 @@ impl GarbageCollector {
         let (index, cursor) = (group.index(), group.index().trash_cursor()?);
         // A change of leader applies an entry, so the group does not stay idle if this node becomes its leader.
         Ok(!index.trash(cursor, before(self.settings.grace), 1)?.is_empty()
+            || group.leads() && index.reader().is_collectable(at_ms.saturating_sub(TRASH_MS))?
+            || group.leads() && !index.unrecorded_setbacks(at_ms)?.is_empty()
             || group.leads()
+                && !index.is_expiry_paused()
                 && (index.reader().forget_batch(before(self.settings.undelete), 1)?.is_some()
-                    || !index.due_histories(at_ms).is_empty()
-                    || index.reader().is_collectable(at_ms.saturating_sub(TRASH_MS))?))
+                    || !index.due_histories(at_ms).is_empty()))
     }
 
     async fn collect(&self, group: &RaftGroup, full: bool, pace: PurgePace, activity: &Activity) {
@@ -225,6 +227,9 @@ impl GarbageCollector {
             && let Err(error) = self.trim_histories(group).await
         {
             tracing::debug!(group = %group.id(), error, "failed to trim the history of a bucket; will retry");
+            activity.failed_in(group.id(), error);
+        }
+        if let Err(error) = group.index().end_purge_gap(self.custody.member.now_ms()) {
             activity.failed_in(group.id(), error);
         }
         let purged = group.index().take_purge_count();
@@ -250,7 +255,7 @@ impl GarbageCollector {
         let grace = if full { 0 } else { self.settings.undelete.as_millis() as u64 };
         let overdue_ms = self.custody.member.now_ms().saturating_sub(grace);
         let until = Instant::now() + PURGE_TIME_BUDGET;
-        while Instant::now() < until {
+        while Instant::now() < until && !group.index().is_expiry_paused() {
             let batch = group.index().reader().forget_batch(overdue_ms, pace.batch_objects);
             let Some(before_ms) = batch.map_err(|error| error.to_string())? else { break };
             let deadline = Instant::now() + PROPOSAL_TIMEOUT;
@@ -266,8 +271,11 @@ impl GarbageCollector {
     async fn trim_histories(&self, group: &RaftGroup) -> Result<(), String> {
         let now_ms = self.custody.member.now_ms();
         let until = Instant::now() + PURGE_TIME_BUDGET;
+        let mut setbacks = group.index().unrecorded_setbacks(now_ms).map_err(|error| error.to_string())?;
         loop {
-            let due = group.index().due_histories(now_ms);
+            let mut due =
+                if group.index().is_expiry_paused() { Vec::new() } else { group.index().due_histories(now_ms) };
+            due.append(&mut setbacks);
             if due.is_empty() {
                 return Ok(());
             }

@@ -48,6 +48,7 @@ impl RecordedRequests {
                 | RootRequest::Witnessed(_)
                 | RootRequest::SiteSettings { .. }
                 | RootRequest::ReadSite { .. }
+                | RootRequest::Expiry
                 | RootRequest::Erasure => {}
                 _ => self.root_changes += 1,
             },

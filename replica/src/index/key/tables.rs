@@ -63,6 +63,8 @@ pub enum Table {
     Expiry = 0x30,
     /// Reindexing progress of buckets whose lifecycle rules have changed.
     Reindex = 0x31,
+    /// Whether expiry is paused.
+    ExpirySwitch = 0x32,
     /// Object data that is stored inline in the index.
     Bodies = 0x40,
     /// Remotes, which are other S3 stores.
@@ -113,6 +115,8 @@ pub enum Table {
     LastChanges = 0x72,
     /// Running totals of the writes and deletes of buckets that have a history, by time.
     Activity = 0x73,
+    /// The setbacks of the clock that each bucket's history has seen.
+    Setbacks = 0x74,
 }
 
 impl Table {
@@ -147,6 +151,7 @@ impl Table {
         Self::Coding,
         Self::Expiry,
         Self::Reindex,
+        Self::ExpirySwitch,
         Self::Bodies,
         Self::Remotes,
         Self::Migrations,
@@ -172,6 +177,7 @@ impl Table {
         Self::History,
         Self::LastChanges,
         Self::Activity,
+        Self::Setbacks,
     ];
 
     /// The table of a key without group and generation.

@@ -60,7 +60,9 @@ impl Placements {
             | Table::Requests
             | Table::Format
             | Table::Reindex
+            | Table::ExpirySwitch
             | Table::Resumptions
+            | Table::Setbacks
             | Table::SiteTerm
             | Table::Timeline
             | Table::FinishedAt

@@ -403,6 +403,20 @@ impl Engine for RedisEngine {
         vec![EngineFile { name, len, verify: Box::new(verify) }]
     }
 
+    /// Writes a vanished dump again at once, because a start without it would discard the rows in Redis.
+    fn vanished_file(&self) -> Option<PathBuf> {
+        let RedisShared { files, path, dumped, .. } = &*self.shared;
+        if !file::is_gone(&**files, path) {
+            return None;
+        }
+
+        *dumped.lock() = 0;
+        if let Err(error) = self.finish() {
+            tracing::warn!(%error, "failed to write the vanished index dump again; will retry");
+        }
+        Some(path.clone())
+    }
+
     fn current_outage(&self) -> Option<EngineOutage> {
         if let Some(lost) = self.shared.lost() {
             return Some(EngineOutage::Lost(lost.to_string()));
