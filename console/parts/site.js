@@ -5,7 +5,7 @@ import { el, hint, prose, replace } from "../lib/dom.js";
 import { count, duration, exact } from "../lib/format.js";
 
 /** @typedef {{role: keyof typeof ROLES, partner: string, settings_lag_seconds: number, objects_lag_seconds: number, last_contact: string | null,
- *   error: string | null, paired_buckets: number, excluded_buckets: string[], incomplete_buckets: string[],
+ *   error: string | null, paired_buckets: number, excluded_buckets: string[], incomplete_buckets: string[], held_buckets?: string[],
  *   unpaired_buckets: {bucket: string, reason: string}[]}} Site */
 
 const ROLES = {
@@ -21,11 +21,12 @@ const ROLES = {
 export function showSite(box, site) {
   box.hidden = !site;
   if (!site) return;
-  const { role, last_contact, unpaired_buckets, incomplete_buckets } = site;
+  const { role, last_contact, unpaired_buckets, incomplete_buckets, held_buckets = [] } = site;
   const lags = { "Settings lag": duration(site.settings_lag_seconds * 1000), "Objects lag": duration(site.objects_lag_seconds * 1000),
     Buckets: `${count(site.paired_buckets)} paired, ${count(site.excluded_buckets.length)} excluded` };
   const facts = { Role: role, "Other site": site.partner, ...(role === "waiting" ? {} : lags), "Last contact": last_contact ? exact(last_contact) : "never" };
   const troubles = [...unpaired_buckets.map(({ bucket, reason }) => `Bucket ${bucket} is unpaired: ${reason}.`),
+    role === "primary" && held_buckets.length > 0 && `Buckets that are private until \`holdfast site release\`: ${count(held_buckets.length)}.`,
     incomplete_buckets.length > 0 && `Buckets without a complete copy: ${count(incomplete_buckets.length)}.`, site.error && `Last error: ${site.error}`];
   replace(box, el("h2", {}, "Second site"), role === "fenced" ? el("p", { class: "trouble" }, ROLES[role]) : hint(ROLES[role]),
     el("dl", { class: "facts line" }, Object.entries(facts).map(([label, value]) => el("div", {}, el("dt", {}, label), el("dd", {}, value)))),

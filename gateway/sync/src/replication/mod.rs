@@ -39,6 +39,7 @@ use holdfast_wire::seam::Seams;
 pub use self::error::ReplicationError;
 use self::gate::history::HistoryChecks;
 use self::gate::timeline::ComparedRuns;
+pub(crate) use self::gate::timeline::not_compared;
 pub use self::partner::PartnerRefusal;
 use self::settings::SiteLinkReads;
 use self::store::{KnownMarks, RecordedSkips};

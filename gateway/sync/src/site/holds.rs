@@ -93,11 +93,12 @@ impl SiteReplicator {
     /// So does a copy at another cluster than `standby`, as after a restore. The confirmation begins its pass.
     pub(super) async fn behind(&self, standby: ClusterId) -> Result<BTreeMap<BucketName, u64>, SiteError> {
         let now_ms = self.now_ms();
+        let witnessed = self.witnessed().await?;
         let overview = self.overview(BACKLOG_TIMEOUT).await?;
         // The overview leaves out the members whose copies are at the cluster that the link names.
         let is_complete = overview.is_exhaustive && overview.link.partner == Some(standby);
         // A failed comparison must not stop revocations. The next report repeats it.
-        if !is_complete || !self.confirm_standby(&overview.link, BACKLOG_TIMEOUT).await.unwrap_or(false) {
+        if !is_complete || !self.confirm_standby(&overview.link, witnessed, BACKLOG_TIMEOUT).await.unwrap_or(false) {
             let members = self.members(BucketFilter::Related).await?;
             return Ok(members.into_iter().map(|bucket| (bucket.name, now_ms)).collect());
         }
@@ -117,6 +118,7 @@ impl SiteReplicator {
         let Some(SitePeer { cluster, held, .. }) = link.partner_report.clone().filter(|it| !it.held.is_empty()) else {
             return Ok(link);
         };
+        let witnessed = self.witnessed().await?;
         let mut buckets = self.members_named(&Vec::from_iter(held.keys().cloned())).await?;
         buckets.retain(|bucket| !link.may_be_held(bucket));
 
@@ -131,7 +133,7 @@ impl SiteReplicator {
             (complete_ms > held[&bucket.name]).then(|| (bucket.name.clone(), complete_ms))
         };
         let complete_ms: BTreeMap<_, _> = buckets.iter().zip(backlogs).filter_map(caught_up).collect();
-        if complete_ms.is_empty() || !self.confirm_standby(&link, BACKLOG_TIMEOUT).await? {
+        if complete_ms.is_empty() || !self.confirm_standby(&link, witnessed, BACKLOG_TIMEOUT).await? {
             return Ok(link);
         }
 

@@ -58,13 +58,14 @@ impl SiteReplicator {
         state: PartnerState,
     ) -> Result<Option<SitePeer>, SiteError> {
         let read_ms = self.now_ms();
+        let witnessed = self.witnessed().await?;
         let overview = self.overview(BACKLOG_TIMEOUT).await?;
         // The comparison has been made for this era and this standby.
         if !overview.link.role.sends() || (overview.link.era, overview.link.partner) != (link.era, link.partner) {
             return Ok(None);
         }
 
-        let is_confirmed = self.confirm_standby(&overview.link, BACKLOG_TIMEOUT).await?;
+        let is_confirmed = self.confirm_standby(&overview.link, witnessed, BACKLOG_TIMEOUT).await?;
         let index = overview.index.filter(|_| overview.is_exhaustive && is_confirmed);
         let members = SiteStatus::of(&overview, read_ms).members;
         let times = members.into_iter().map(|member| (member.complete_ms, member.name)).collect();

@@ -258,7 +258,10 @@ impl SiteReplicator {
             } else if is_own_standby(self.cluster()?, link, &report)
                 && let Some(stored) = self.router().site_progress().await?
             {
-                self.recall(link.clone(), &stored, state).await?;
+                let link = self.recall(link.clone(), &stored, state).await?;
+                if link.role.sends() && state.format >= TIMELINE_FORMAT {
+                    self.fence_if_rolled_back(link).await?;
+                }
             }
             Ok::<(), SiteError>(())
         };

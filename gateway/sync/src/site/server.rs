@@ -11,7 +11,6 @@ use holdfast_gateway_protocol::document_limits::SITE_BYTES;
 use holdfast_gateway_protocol::error::{custom, of_route};
 use holdfast_wire::id::ClusterId;
 use holdfast_wire::placement::HashRange;
-use holdfast_wire::replication::PairScope;
 use holdfast_wire::request::OmittedField;
 use holdfast_wire::site::{
     NAMED_HOLDS_MAX, PartnerState, SiteChange, SiteLink, SitePeer, SiteQuery, SiteRefusal, abridge_from,
@@ -139,7 +138,7 @@ impl SiteReplicator {
             SiteCall::Describe => return Ok(SiteAnswer::Described(self.gateways().await)),
             SiteCall::TryKeys(keys) => return Ok(SiteAnswer::KeysTried(self.try_default_keys(&keys).await)),
             SiteCall::TryKeysAtCaller(keys) => return Box::pin(self.try_keys_at_partner(&link.remote, keys)).await,
-            SiteCall::Witnessed => return Ok(SiteAnswer::Witnessed(self.router().witnessed(PairScope::Site).await?)),
+            SiteCall::Witnessed => return Ok(SiteAnswer::Witnessed(self.witnessed().await?)),
             SiteCall::FindLost { positions, within } => {
                 let verdict = self.router().find_lost(&positions, HashRange::ALL, within.min(BACKLOG_TIMEOUT)).await;
                 return Ok(SiteAnswer::Verdict(verdict));

@@ -43,6 +43,7 @@ impl SiteSwitch {
             return Ok(false);
         }
 
+        let witnessed = site.witnessed().await?;
         // This omits the buckets that are still being created. No client could write to them before the pause.
         let overview = site.overview(BACKLOG_TIMEOUT).await?;
         let members = overview.backlogs();
@@ -52,7 +53,10 @@ impl SiteSwitch {
             return Err(SiteRefusal::Incomplete(bucket.name.to_string()).into());
         }
         let is_drained = members.iter().all(|(_, backlog)| backlog.as_ref().is_some_and(ReplicationBacklog::is_empty));
-        if !overview.is_exhaustive || !is_drained || !site.confirm_standby(&overview.link, BACKLOG_TIMEOUT).await? {
+        if !overview.is_exhaustive
+            || !is_drained
+            || !site.confirm_standby(&overview.link, witnessed, BACKLOG_TIMEOUT).await?
+        {
             return Ok(false);
         }
 

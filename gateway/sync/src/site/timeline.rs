@@ -9,11 +9,16 @@ use holdfast_wire::site::{SiteChange, SiteLink};
 
 use super::protocol::{SiteAnswer, SiteCall};
 use super::{BACKLOG_TIMEOUT, SiteError, SiteReplicator, holds};
+use crate::replication::not_compared;
 
 impl SiteReplicator {
+    pub(super) async fn witnessed(&self) -> Result<Option<WitnessedPositions>, SiteError> {
+        Ok(self.router().witnessed(PairScope::Site).await?)
+    }
+
     /// Fences this site if it has lost changes that its standby has received, and returns the link afterwards.
     pub(super) async fn fence_if_rolled_back(&self, link: SiteLink) -> Result<SiteLink, SiteError> {
-        if !self.has_lost_changes(&link, holds::BACKLOG_TIMEOUT).await? {
+        if !matches!(self.find_lost_here(&link, holds::BACKLOG_TIMEOUT).await?, TimelineVerdict::Lost(_)) {
             return Ok(link);
         }
 
@@ -24,9 +29,21 @@ impl SiteReplicator {
 
     /// Whether the standby is known to have every change that left the backlogs before the call. An empty backlog
     /// proves nothing without that. Begins passes if it has lost one.
-    pub(super) async fn confirm_standby(&self, link: &SiteLink, within: Duration) -> Result<bool, SiteError> {
-        let Some(witnessed) = self.router().witnessed(PairScope::Site).await? else { return Ok(true) };
+    ///
+    /// `earlier` must have been read before the members were. Another exchange may have begun passes and dropped the
+    /// evidence since, which the caller's records of the members would not show.
+    pub(super) async fn confirm_standby(
+        &self,
+        link: &SiteLink,
+        earlier: Option<WitnessedPositions>,
+        within: Duration,
+    ) -> Result<bool, SiteError> {
+        let Some(mut witnessed) = self.witnessed().await? else { return Ok(true) };
         let pairing = witnessed.pairing;
+        witnessed.positions.extend(earlier.into_iter().filter(|it| it.pairing == pairing).flat_map(|it| it.positions));
+        witnessed.positions.sort_by_key(|it| (it.range.first, it.range.last, it.run.id, it.run.last));
+        witnessed.positions.dedup();
+
         let positions = match Box::pin(self.find_lost_at_partner(link, witnessed, within)).await? {
             TimelineVerdict::Lost(positions) => positions,
             verdict => return Ok(verdict == TimelineVerdict::Intact),
@@ -37,22 +54,25 @@ impl SiteReplicator {
         Ok(false)
     }
 
-    /// Whether one of two standbys has lost changes since the handover.
+    /// Whether one of two standbys has lost changes since the handover. Fails if that is unknown.
     pub(super) async fn is_handover_undone(&self, link: &SiteLink) -> Result<bool, SiteError> {
-        let Some(witnessed) = self.router().witnessed(PairScope::Site).await? else { return Ok(false) };
+        let Some(witnessed) = self.witnessed().await? else { return Ok(false) };
         let at_partner = self.find_lost_at_partner(link, witnessed, BACKLOG_TIMEOUT).await?;
-        Ok(matches!(at_partner, TimelineVerdict::Lost(_)) || self.has_lost_changes(link, BACKLOG_TIMEOUT).await?)
+        match (at_partner, self.find_lost_here(link, BACKLOG_TIMEOUT).await?) {
+            (TimelineVerdict::Intact, TimelineVerdict::Intact) => Ok(false),
+            (TimelineVerdict::Lost(_), _) | (_, TimelineVerdict::Lost(_)) => Ok(true),
+            _ => Err(not_compared().into()),
+        }
     }
 
-    async fn has_lost_changes(&self, link: &SiteLink, within: Duration) -> Result<bool, SiteError> {
+    async fn find_lost_here(&self, link: &SiteLink, within: Duration) -> Result<TimelineVerdict, SiteError> {
         let witnessed = match self.partner(&link.remote).await?.call_if_known(SiteCall::Witnessed).await? {
             Some(SiteAnswer::Witnessed(witnessed)) => witnessed,
             Some(_) => return Err(SiteError::unexpected_response()),
             None => None,
         };
 
-        let verdict = self.replicator.find_own_losses(witnessed.as_ref(), link.era, HashRange::ALL, within).await;
-        Ok(matches!(verdict, TimelineVerdict::Lost(_)))
+        Ok(self.replicator.find_own_losses(witnessed.as_ref(), link.era, HashRange::ALL, within).await)
     }
 
     async fn find_lost_at_partner(

@@ -106,3 +106,24 @@ async fn a_standby_that_is_rolled_back_during_a_pass_gets_another() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rollback_after_the_demotion_is_no_planned_switch() {
+    on_sites(small(), small(), async |sites| -> Test {
+        sites.connect(PRIMARY).await?;
+        done(&mut sites.east.client(), Call::bucket(Method::PUT, PRIMARY)).await?;
+        pair(sites, PRIMARY).await?;
+        let snapshot = DiskSnapshot::take_live(&mut sites.west)?;
+        done(&mut sites.east.client(), put(PRIMARY, "k", "data")).await?;
+        sites.east.run(&format!("replicate demote {PRIMARY}")).await?;
+        snapshot.restore(&mut sites.west).await?;
+
+        for site in [&sites.west, &sites.east] {
+            let (code, output) = site.attempt(&format!("replicate promote {PRIMARY}")).await?;
+            must(code == Some(1) && output.contains("has not handed over"), output)?;
+        }
+        sites.east.run(&format!("replicate promote {PRIMARY} --force")).await?;
+        comes_to(&mut sites.west.client(), get(PRIMARY, "k"), 200, "data").await
+    })
+    .await;
+}

@@ -6,12 +6,12 @@ use holdfast_gateway_store::{RemoteError, RemoteRequestError, StoreError};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::BucketName;
 use holdfast_wire::replication::{
-    Era, ReplicationChange, ReplicationLink, ReplicationRefusal, SiteId, SiteReport, SiteRole,
+    Era, ReplicationChange, ReplicationLink, ReplicationRefusal, SiteId, SiteReport, SiteRole, TimelineVerdict,
 };
 
 use super::{ControlError, contact};
 use crate::replication::protocol::PartnerCall;
-use crate::replication::{PartnerRefusal, ReplicationError, Replicator};
+use crate::replication::{PartnerRefusal, ReplicationError, Replicator, not_compared};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PromotionOutcome {
@@ -123,8 +123,19 @@ impl Replicator {
         // An era that only one of two standbys knows is an unused grant, unless a primary was heard in it.
         let mut has_gone_back = false;
         if let Some(standby) = report.clone().filter(|it| it.role == SiteRole::Standby && it.partner == Some(own)) {
-            let is_ahead = standby.era > from && contact(self.has_followed_lost_era(&bucket, &link, &standby)).await?;
+            let mut is_ahead =
+                standby.era > from && contact(self.has_followed_lost_era(&bucket, &link, &standby)).await?;
             has_gone_back = is_ahead || standby.era < from && progress.heard_revision > 0;
+            if !has_gone_back && is_handed_over(own, from, &link, &standby) {
+                let verdicts = contact(self.compare_standbys(&bucket, &link)).await?;
+                if !force && verdicts.contains(&TimelineVerdict::Unknown) {
+                    return Err(not_compared().into());
+                }
+
+                let [is_intact, is_partner_intact] = verdicts.map(|verdict| verdict == TimelineVerdict::Intact);
+                is_ahead = !is_intact;
+                has_gone_back = !is_intact || !is_partner_intact;
+            }
             if is_ahead && force {
                 report = contact(self.halt_partner(&bucket, &link, &standby)).await?;
             }

@@ -118,8 +118,9 @@ impl Replicator {
             let pass = ReplicationChange::RequestPass { cause: PassCause::Gap, bytes_ppm: 0 };
             self.router().change_replication(bucket.id, pass).await?;
         }
-        if link.role.sends() && memory.report.role == SiteRole::Standby {
-            Box::pin(self.compare_timelines(&now, &link, &memory)).await?;
+        if is_following {
+            let partner = self.partner(bucket, &link.other).await?;
+            Box::pin(self.halt_if_rolled_back(bucket, partner, &memory)).await?;
         }
         Ok(HistoryCheck { has_gate: true, heard_ms })
     }
@@ -166,7 +167,8 @@ impl Replicator {
             return Ok(());
         }
         let backlog = self.router().replication_backlog(bucket).await;
-        let complete_ms = progress.complete_until(link, backlog.as_ref(), asked_ms);
+        let is_confirmed = self.may_report_complete(bucket, link).await;
+        let complete_ms = progress.complete_until(link, backlog.as_ref().filter(|_| is_confirmed), asked_ms);
         check.vouch(&mut progress, asked_ms);
         progress.revision += 1;
         self.router().change_replication(bucket.id, ReplicationChange::Save(Box::new(progress))).await?;

@@ -105,6 +105,7 @@ impl Replicator {
         // A standby that has gone back to an older state also has versions that this bucket lacks. That is a gap.
         if let Some(link) = ReplicationLink::of(bucket) {
             Box::pin(self.check_history(bucket, &link)).await?;
+            Box::pin(self.confirm_standby(bucket, &link)).await?;
         }
         // The order matters. What this bucket has removed before the first read is unsent or lost at the second, or
         // else gone from the standby at the third.

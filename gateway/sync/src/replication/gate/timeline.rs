@@ -9,8 +9,8 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::placement::HashRange;
 use holdfast_wire::remote::RemoteBucket;
 use holdfast_wire::replication::{
-    Era, PairScope, Pairing, PassCause, ReplicationChange, ReplicationLink, RunId, TimelineVerdict, WitnessChange,
-    WitnessedPositions,
+    Era, PairScope, Pairing, PassCause, ReplicationChange, ReplicationLink, RunId, TimelinePosition, TimelineVerdict,
+    WitnessChange, WitnessedPositions,
 };
 use parking_lot::Mutex;
 
@@ -23,7 +23,6 @@ use crate::replication::{ReplicationError, Replicator};
 pub const SHARD_TIMEOUT: Duration = Duration::from_secs(3);
 
 const LOST_CHANGES: &str = "it has received changes that this site has lost";
-const NOT_COMPARED: &str = "the shard cannot be compared with the standby at the moment";
 
 /// The last run of each shard that this process has compared with a standby, by the first point of the shard's range.
 #[derive(Default)]
@@ -47,34 +46,47 @@ impl Replicator {
         match Box::pin(self.find_own_losses(witnessed.as_ref(), pairing.era, position.range, SHARD_TIMEOUT)).await {
             TimelineVerdict::Intact => {}
             TimelineVerdict::Lost(_) => Box::pin(self.halt_pair(bucket, partner, LOST_CHANGES)).await?,
-            TimelineVerdict::Unknown => return Err(RouteError::SlowDown(NOT_COMPARED.to_owned()).into()),
+            TimelineVerdict::Unknown => return Err(not_compared().into()),
         }
         self.compared_runs.0.lock().insert(shard, position.run.id);
         Ok(())
     }
 
-    /// Compares both ways with the standby that has just reported `memory`. A silent shard is left to the next call.
-    pub(super) async fn compare_timelines(
+    /// Fences a single pair whose standby has received changes that this site has lost. A site does so for its members.
+    pub(super) async fn halt_if_rolled_back(
+        &self,
+        bucket: &Bucket,
+        partner: Partner,
+        memory: &StandbyMemory,
+    ) -> Result<(), ReplicationError> {
+        let witnessed = memory.witnessed.as_ref().filter(|_| PairScope::of(bucket) != PairScope::Site);
+        match self.find_own_losses(witnessed, Era::of(bucket), HashRange::ALL, SHARD_TIMEOUT).await {
+            TimelineVerdict::Lost(_) => {
+                self.halt_pair(bucket, &partner.addressed_to(memory.report.id), LOST_CHANGES).await
+            }
+            TimelineVerdict::Intact | TimelineVerdict::Unknown => Ok(()),
+        }
+    }
+
+    /// Whether a report may take an empty backlog for the standby's recovery point. A site confirms its members.
+    pub(in crate::replication) async fn may_report_complete(&self, bucket: &Bucket, link: &ReplicationLink) -> bool {
+        PairScope::of(bucket) == PairScope::Site || Box::pin(self.confirm_standby(bucket, link)).await.unwrap_or(false)
+    }
+
+    /// Compares two standbys before a promotion. Returns the verdicts on this bucket and on its partner.
+    pub(in crate::replication) async fn compare_standbys(
         &self,
         bucket: &Bucket,
         link: &ReplicationLink,
-        memory: &StandbyMemory,
-    ) -> Result<(), ReplicationError> {
-        let era = match PairScope::of(bucket) {
-            PairScope::Site => self.router().site().await?.map(|site| site.era),
-            PairScope::Bucket(_) => Some(Era::of(bucket)),
+    ) -> Result<[TimelineVerdict; 2], ReplicationError> {
+        let Some(ours) = self.router().witnessed(PairScope::of(bucket)).await? else {
+            return Ok([TimelineVerdict::Intact, TimelineVerdict::Intact]);
         };
-        let Some(era) = era else { return Ok(()) };
 
-        let verdict = self.find_own_losses(memory.witnessed.as_ref(), era, HashRange::ALL, SHARD_TIMEOUT).await;
-        if matches!(verdict, TimelineVerdict::Lost(_)) && follows(self.site_id(bucket)?, &memory.report) {
-            let partner = self.partner(bucket, &link.other).await?.addressed_to(memory.report.id);
-            self.halt_pair(bucket, &partner, LOST_CHANGES).await?;
-        }
-        if link.partner == Some(memory.report.id) {
-            self.confirm_standby(bucket, link).await?;
-        }
-        Ok(())
+        let partner = self.partner(bucket, &link.other).await?;
+        let theirs = partner.recall().await?.and_then(|memory| memory.witnessed);
+        let own = self.find_own_losses(theirs.as_ref(), ours.pairing.era, HashRange::ALL, SHARD_TIMEOUT).await;
+        Ok([own, find_lost_at(&partner, ours.positions).await?])
     }
 
     /// Looks for what the partner has witnessed of this cluster in `era`, in the shards that meet `range`.
@@ -101,16 +113,13 @@ impl Replicator {
     ) -> Result<bool, ReplicationError> {
         let standby = link.partner.map(|partner| partner.cluster);
         let witnessed = self.router().witnessed(PairScope::of(bucket)).await?;
-        let witnessed = witnessed.filter(|it| Some(it.pairing.partner) == standby && !it.positions.is_empty());
+        let witnessed = witnessed.filter(|it| Some(it.pairing.partner) == standby);
         let Some(WitnessedPositions { pairing, positions }) = witnessed else { return Ok(true) };
 
         let partner = self.partner(bucket, &link.other).await?;
-        let lost = match partner.call_if_known(PartnerCall::FindLost(positions.clone())).await? {
-            Some(PartnerResponse::Verdict(TimelineVerdict::Lost(lost))) => lost,
-            Some(PartnerResponse::Verdict(verdict)) => return Ok(verdict == TimelineVerdict::Intact),
-            Some(_) => return Err(unexpected_response()),
-            // Only older volumes let it run an older release again.
-            None => positions,
+        let lost = match find_lost_at(&partner, positions).await? {
+            TimelineVerdict::Lost(lost) => lost,
+            verdict => return Ok(verdict == TimelineVerdict::Intact),
         };
 
         tracing::warn!(bucket = %bucket.name, "the standby has lost changes that it had confirmed; a pass repairs it");
@@ -136,5 +145,26 @@ impl Replicator {
             done(partner.addressed_to(report.id).call(PartnerCall::ForgetPositions).await?)?;
         }
         Ok(())
+    }
+}
+
+/// The error for a verdict that is needed and [unknown](TimelineVerdict::Unknown).
+pub fn not_compared() -> RouteError {
+    RouteError::SlowDown("the sites cannot be compared while a shard does not respond; try again".to_owned())
+}
+
+async fn find_lost_at(
+    partner: &Partner,
+    positions: Vec<TimelinePosition>,
+) -> Result<TimelineVerdict, ReplicationError> {
+    if positions.is_empty() {
+        return Ok(TimelineVerdict::Intact);
+    }
+
+    match partner.call_if_known(PartnerCall::FindLost(positions.clone())).await? {
+        Some(PartnerResponse::Verdict(verdict)) => Ok(verdict),
+        Some(_) => Err(unexpected_response()),
+        // Only older volumes let it run an older release again.
+        None => Ok(TimelineVerdict::Lost(positions)),
     }
 }

@@ -36,7 +36,10 @@ impl ReplicationJob {
         }
         let backlog = self.replicator.router().replication_backlog(bucket).await;
         let stored_ms = work.progress.complete_ms;
-        work.progress.complete_ms = work.progress.complete_until(link, backlog.as_ref(), asked_ms);
+        let has_standby = link.role.is_paired() && checked.is_ok();
+        if !has_standby || self.replicator.may_report_complete(bucket, link).await {
+            work.progress.complete_ms = work.progress.complete_until(link, backlog.as_ref(), asked_ms);
+        }
         let (interval, error) = match link.role.is_paired() {
             true => (PRIMARY_INTERVAL, self.announce(&mut work.progress, bucket, link, stored_ms, checked).await.err()),
             false => (SOURCE_INTERVAL, None),

@@ -1,11 +1,15 @@
 //! Root group: keeps the [positions](WitnessedPositions) of other sites, in one row for each of their shards.
 
-use holdfast_wire::replication::{PairScope, Pairing, TimelinePosition, WitnessChange, WitnessedPositions};
+use holdfast_wire::id::BucketId;
+use holdfast_wire::replication::{
+    PairScope, Pairing, ReplicationProgress, TimelinePosition, WitnessChange, WitnessedPositions,
+};
 
+use crate::index::IndexError;
 use crate::index::apply::Draft;
 use crate::index::command::CommandOutcome;
+use crate::index::key::{self, Table};
 use crate::index::timeline::present_pairing;
-use crate::index::{IndexError, key};
 
 /// The number of runs that are kept for one shard. A new run may follow a rollback, so it must not displace the
 /// evidence before the next comparison, which is a few seconds away.
@@ -22,6 +26,9 @@ pub fn change(draft: &mut Draft<'_>, change: WitnessChange) -> Result<CommandOut
             for position in positions {
                 update(draft, pairing, position, |known, lost| known.retain(|it| *it != lost))?;
             }
+            if let PairScope::Bucket(bucket) = pairing.scope {
+                withdraw_recovery_point(draft, bucket)?;
+            }
         }
     }
     Ok(CommandOutcome::Done)
@@ -31,6 +38,16 @@ pub fn change(draft: &mut Draft<'_>, change: WitnessChange) -> Result<CommandOut
 pub(super) fn clear(draft: &mut Draft<'_>, scope: PairScope) -> Result<(), IndexError> {
     for row in draft.before().under(&key::replication::witnessed_in(scope)) {
         draft.remove(row?.0.to_vec());
+    }
+    Ok(())
+}
+
+/// Nobody knows how far the standby has gone back, so it has no recovery point until the pass has ended.
+fn withdraw_recovery_point(draft: &mut Draft<'_>, bucket: BucketId) -> Result<(), IndexError> {
+    let stored: Option<ReplicationProgress> = draft.record(&key::bucket(Table::Replications, bucket))?;
+    if let Some(stored) = stored.filter(|stored| stored.pass.is_some()) {
+        let revision = stored.revision + 1;
+        draft.put_progress(&ReplicationProgress { revision, worker: None, due_ms: 0, complete_ms: None, ..stored });
     }
     Ok(())
 }
