@@ -40,7 +40,8 @@ impl Rehearsal {
             if table == Some(Table::Applied) {
                 self.progress = read(&suffix, record::decode(&value))?;
             }
-            if self.index.0.group == GroupId::ROOT || table.is_some_and(is_loaded_by_shard) {
+            let describes_group = suffix.len() == 1;
+            if self.index.0.group == GroupId::ROOT || describes_group || table.is_some_and(is_loaded_by_shard) {
                 chunk::put_row(&mut kept, space, &suffix, &value);
             }
         }
@@ -56,5 +57,5 @@ impl Rehearsal {
 
 /// Whether a shard keeps this table in memory.
 fn is_loaded_by_shard(table: Table) -> bool {
-    table < Table::Objects || matches!(table, Table::Feeds | Table::Cursors | Table::SiteTerm | Table::Histories)
+    table < Table::Objects || matches!(table, Table::Feeds | Table::Cursors | Table::Histories)
 }
