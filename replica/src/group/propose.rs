@@ -115,9 +115,11 @@ impl RaftGroup {
         let leadership = self.leadership()?;
         let now_ms = self.timestamp(command)?;
         if resumed.is_none_or(|(resumed_in, resumed_ms)| resumed_in != leadership || now_ms < resumed_ms) {
-            let envelope = Envelope { request: None, now_ms, command: Command::Resume };
+            // The time identifies the run, and a timestamp from the index would repeat after a rollback.
+            let resumed_ms = now_ms.min(self.clock.time().earliest_ms());
+            let envelope = Envelope { request: None, now_ms: resumed_ms, command: Command::Resume };
             self.raft.write(Proposal(envelope.encode())).with_leader(leadership).await.map_err(|_| stopped())?;
-            *resumed = Some((leadership, now_ms));
+            *resumed = Some((leadership, resumed_ms));
         }
         Ok((Some(leadership), now_ms))
     }
