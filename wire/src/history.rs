@@ -128,6 +128,11 @@ impl HistoryState {
         self.horizon_ms == 0
     }
 
+    /// Whether format 5 has not kept the time of that loss.
+    pub fn has_undated_loss(&self) -> bool {
+        self.replaces_lost_shard() && self.oldest_ms.is_none()
+    }
+
     /// Whether there may be something to erase.
     pub fn is_due(&self, now_ms: u64) -> bool {
         self.keep_ms.is_none() || self.oldest_ms.is_some_and(|oldest_ms| oldest_ms <= self.cutoff_ms(now_ms))
@@ -149,7 +154,7 @@ pub enum HistoryQuery {
         key: ObjectKey,
         seq: Option<Seq>,
     },
-    /// Which of these blobs the shard's members cannot supply. Files are read for `read_ms`, and then only opened.
+    /// Which of these blobs the shard's members cannot supply. Files are read for `read_ms`, and large ones are then only opened.
     Unreadable {
         blobs: Vec<BlobId>,
         read_ms: u32,

@@ -53,7 +53,7 @@ pub struct RestoredObject {
     pub blobs: Vec<BlobId>,
     /// What its record has now.
     pub stored: ObjectAccess,
-    /// What it had at the time of the rewind; `None` if format 5 has recorded the change.
+    /// What it had at the time of the rewind; `None` if the shard had format 5 then.
     pub earlier: Option<ObjectAccess>,
     /// What the key's current object has, if there is one.
     pub current: Option<ObjectAccess>,
@@ -68,6 +68,8 @@ pub struct UndeleteSource {
     pub is_behind_marker: bool,
     /// When the key's current object was written, in Unix milliseconds.
     pub current_ms: Option<u64>,
+    /// Whether an undelete or a rewind is known to have written that object.
+    pub is_restored: bool,
 }
 
 /// The clock of a shard's leader, and the times at which a bucket's history in that shard may be wrong.

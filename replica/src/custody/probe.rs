@@ -1,6 +1,6 @@
 //! Finds out whether blobs can be read now, before a rewind or an undelete makes their objects current.
 //!
-//! A rewind must not take as long as reading its data. So files are verified only for a limited time, after which a file
+//! A rewind must not take as long as reading its data. So large files are verified for a limited time, after which one
 //! counts if it opens and no read or scrub has found it damaged.
 
 use std::time::Duration;
@@ -23,6 +23,8 @@ pub const PROBE: &str = "/blob/probe";
 
 /// How long a member has to respond, in addition to the time for reading.
 const TIMEOUT: Duration = Duration::from_secs(2);
+/// Reading a blob of this size costs little more than opening it.
+const ALWAYS_READ_BYTES: u64 = 1 << 20;
 const CONCURRENCY: usize = 16;
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -99,10 +101,17 @@ pub async fn respond(custody: &Custody, Probe { file, read_time }: Probe) -> Res
         Err(error) if !error.is_bad_copy() => return Err(error.into()),
         Ok(_) | Err(_) => return Ok(None),
     };
-    if !read_time.is_zero()
-        && let Ok(Err(error)) = timeout(read_time, stored.verify()).await
-    {
-        return if error.is_bad_copy() { Ok(None) } else { Err(error.into()) };
+
+    let verified = if stored.held().len <= ALWAYS_READ_BYTES {
+        stored.verify().await
+    } else if read_time.is_zero() {
+        Ok(())
+    } else {
+        timeout(read_time, stored.verify()).await.unwrap_or(Ok(()))
+    };
+    match verified {
+        Ok(()) => Ok(Some(stored.held().form)),
+        Err(error) if error.is_bad_copy() => Ok(None),
+        Err(error) => Err(error.into()),
     }
-    Ok(Some(stored.held().form))
 }

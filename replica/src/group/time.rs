@@ -92,6 +92,7 @@ fn time_use(command: &Command, index: &Index) -> TimeUse {
         Command::Expire { .. } | Command::ExpireRuns(_) | Command::TrimHistory { .. } | Command::ClearMarks => {
             TimeUse::Expires
         }
+        Command::NoteTime { .. } => TimeUse::Dates,
         Command::InstallBucket(bucket) if moves_horizon(bucket, index) => TimeUse::Expires,
         Command::InstallBuckets(buckets) if buckets.iter().any(|it| moves_horizon(it, index)) => TimeUse::Expires,
         Command::Root(

@@ -207,6 +207,9 @@ pub enum Command {
     /// Sets the switch of expiry, unless the group has a later one. While it is paused, `Expire`, `ExpireRuns`, `Forget`
     /// and `TrimHistory` change nothing and return [`CommandOutcome::None`].
     InstallExpiry(ExpirySwitch),
+    /// Lets these buckets' histories record that the clock was set back, or has caught up again. `before_ms` is what the
+    /// leader's clock showed before it was set back, or 0.
+    NoteTime { buckets: Vec<BucketId>, before_ms: u64 },
 }
 
 /// The expiry rows of one bucket that are due at the same time.

@@ -65,6 +65,7 @@ impl Command {
             Self::Resume => HISTORY_FORMAT,
             Self::RaiseFormat { .. } => 4,
             Self::Finalize { format } => (*format).max(5),
+            Self::NoteTime { .. } => HISTORY_DETAIL_FORMAT,
             Self::TrimHistory { .. } => REWIND_FORMAT,
         }
     }

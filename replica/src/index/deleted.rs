@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_wire::deleted::{DeletedObject, DeletedPage, ListDeleted};
+use holdfast_wire::deleted::{DeletedObject, DeletedPage, DeletionCause, ListDeleted};
 use holdfast_wire::id::{BucketId, ObjectKey, Seq};
 use holdfast_wire::object::Object;
 use holdfast_wire::recovery::UndeleteSource;
 
 use super::engine::{KeySpace, behind};
 use super::key::{self, ExpiryKey, ExpiryKind, Table};
-use super::record::{self, DeletionRecord};
+use super::record::{self, DeletionRecord, LastChange};
 use super::rows::{GroupRow, GroupRows, read};
 use super::{Index, IndexError, IndexReader, apply};
 
@@ -74,6 +74,29 @@ pub fn is_superseded<Rows: Iterator<Item = GroupRow>>(
 }
 
 impl IndexReader {
+    /// Whether the key's current object was restored. Without a history, an undelete takes its object out of the retained
+    /// ones, so either the current object or the one that it has replaced lacks its direct predecessor.
+    fn is_restored(&self, bucket: BucketId, key: &ObjectKey, current_ms: u64) -> Result<bool, IndexError> {
+        if let Some(last) = self.rows().record::<LastChange>(&key::history::last_change(bucket, key))? {
+            return Ok(last.restored.is_some());
+        }
+
+        let mut retained = self.rows().under(&key::deleted_of(bucket, key.as_str().as_bytes()));
+        let mut successor_ms = current_ms;
+        for _ in 0..2 {
+            let Some((suffix, value)) = retained.next().transpose()? else { return Ok(true) };
+            let (leaving, object) = read(&suffix, record::decode_deleted(&value))?;
+            if leaving.why != DeletionCause::Overwritten {
+                break;
+            }
+            if leaving.since_ms.max(object.summary.modified_ms) < successor_ms {
+                return Ok(true);
+            }
+            successor_ms = object.summary.modified_ms;
+        }
+        Ok(false)
+    }
+
     /// The retained object `seq`. Without `seq`, the newest object that is retained or behind a delete marker.
     pub fn undelete_source(
         &self,
@@ -83,6 +106,7 @@ impl IndexReader {
     ) -> Result<UndeleteSource, IndexError> {
         let name = key.as_str().as_bytes();
         let current_ms = self.object(bucket, key)?.map(|current| current.summary.modified_ms);
+        let is_restored = current_ms.map_or(Ok(false), |current_ms| self.is_restored(bucket, key, current_ms))?;
         let prefix = seq.map_or_else(|| key::deleted_of(bucket, name), |seq| key::deleted(bucket, name, seq));
         let retained = match self.rows().under(&prefix).next().transpose()? {
             Some((suffix, value)) => Some(read(&suffix, record::decode_deleted(&value))?.1),
@@ -97,11 +121,16 @@ impl IndexReader {
                     break;
                 }
                 if !version.summary.marker {
-                    return Ok(UndeleteSource { object: Some(version), is_behind_marker: true, current_ms });
+                    return Ok(UndeleteSource {
+                        object: Some(version),
+                        is_behind_marker: true,
+                        current_ms,
+                        is_restored,
+                    });
                 }
             }
         }
-        Ok(UndeleteSource { object: retained, is_behind_marker: false, current_ms })
+        Ok(UndeleteSource { object: retained, is_behind_marker: false, current_ms, is_restored })
     }
 }
 

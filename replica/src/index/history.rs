@@ -1,5 +1,7 @@
 //! Queries on the histories of buckets: their sizes, their activity, and the plan of a rewind.
 
+use std::collections::BTreeSet;
+
 use holdfast_wire::format::HISTORY_DETAIL_FORMAT;
 use holdfast_wire::history::{
     ActivityQuery, ChangeCounts, HistoryPosition, HistoryResponse, HistoryState, HistoryUsage, PAGE_INLINE_BYTES,
@@ -16,12 +18,14 @@ use super::key::history::{BEFORE_SUBJECT, HistoryKey};
 use super::key::{self, Table};
 use super::record::{self, KeyChange, LastChange};
 use super::rows::{GroupRows, read};
-use super::setbacks::{self, Setbacks};
+use super::setbacks::{Setbacks, is_setback, newest_ms};
 use super::{Index, IndexError, IndexReader};
 
 /// A page of a plan ends after this many rows, or this many steps. Tests use fewer, so that their plans have pages.
 const PAGE_ROWS: usize = if cfg!(test) { 7 } else { 8000 };
 const PAGE_STEPS: usize = if cfg!(test) { 3 } else { 1000 };
+/// A page also ends after this many blobs, because each is checked on the disk.
+const PAGE_BLOBS: usize = 256;
 
 impl Index {
     /// The buckets whose histories may have something to erase, the one with the oldest row first.
@@ -32,16 +36,17 @@ impl Index {
         due.into_iter().map(|(bucket, _)| *bucket).collect()
     }
 
-    /// The buckets whose histories need an entry to record that a setback of the clock has begun or passed.
-    pub fn unrecorded_setbacks(&self, now_ms: u64) -> Result<Vec<BucketId>, IndexError> {
+    /// The buckets whose histories a [`NoteTime`](super::command::Command::NoteTime) would change.
+    pub fn unrecorded_setbacks(&self, now_ms: u64, before_ms: u64) -> Result<Vec<BucketId>, IndexError> {
         if self.format() < HISTORY_DETAIL_FORMAT || self.0.state.read().resident.histories.is_empty() {
             return Ok(Vec::new());
         }
-        let mut suspects: Vec<BucketId> = {
-            let state = self.0.state.read();
-            let ahead = state.resident.histories.iter().filter(|(_, history)| setbacks::is_ahead(history, now_ms));
-            ahead.map(|(bucket, _)| *bucket).collect()
-        };
+        let mut suspects = BTreeSet::new();
+        for (bucket, history) in &self.0.state.read().resident.histories {
+            if is_setback(newest_ms(history).max(before_ms), now_ms) || history.has_undated_loss() {
+                suspects.insert(*bucket);
+            }
+        }
         let reader = self.reader();
         for row in reader.rows().under(&key::table(Table::Setbacks)) {
             suspects.extend(key::read_bucket(&row?.0));
@@ -49,7 +54,11 @@ impl Index {
 
         let mut unrecorded = Vec::new();
         for bucket in suspects {
-            if reader.setbacks(bucket, now_ms)? != Setbacks::load(reader.rows(), bucket)?.list {
+            let Some(history) = reader.recording(bucket)? else { continue };
+            let stored = Setbacks::load(reader.rows(), bucket)?;
+            if history.has_undated_loss()
+                || stored.at(reader.rows(), bucket, &history, now_ms, before_ms)?.list != stored.list
+            {
                 unrecorded.push(bucket);
             }
         }
@@ -86,7 +95,7 @@ impl IndexReader {
     /// The setbacks of the clock, including one that no entry has recorded yet.
     pub fn setbacks(&self, bucket: BucketId, now_ms: u64) -> Result<Vec<ClockSetback>, IndexError> {
         let Some(history) = self.recording(bucket)? else { return Ok(Vec::new()) };
-        let mut setbacks = Setbacks::load(self.rows(), bucket)?.at(self.rows(), bucket, &history, now_ms)?.list;
+        let mut setbacks = Setbacks::load(self.rows(), bucket)?.at(self.rows(), bucket, &history, now_ms, 0)?.list;
 
         // In format 5 the setback may be old, so its start and the changes before it are unknown.
         if self.format()? < HISTORY_DETAIL_FORMAT {
@@ -156,6 +165,9 @@ fn plan(
     };
     let to = at(until_ms.saturating_add(1));
 
+    // Before format 6, an ACL or tags could change without a row.
+    let knows_access = rows.record::<u64>(&key::table(Table::AccessSince))? <= Some(query.to_ms);
+
     let mut page = PlanPage::default();
     if from >= to {
         return Ok(page.plan);
@@ -170,7 +182,7 @@ fn plan(
             if is_first && let Some(exact_ms) = doubts.map(|setback| setback.exact_ms).min() {
                 page.add_misdated(key, exact_ms);
             } else if is_first && (before.is_some() || !query.keep_new) {
-                page.add(rows, query.bucket, key, before, access.0)?;
+                page.add(rows, query.bucket, key, before, access.0.filter(|_| knows_access))?;
             }
         }
 
@@ -187,12 +199,16 @@ fn plan(
 struct PlanPage {
     plan: RewindPlan,
     pieces: usize,
+    blobs: usize,
     inline_bytes: u64,
 }
 
 impl PlanPage {
     fn is_full(&self) -> bool {
-        self.plan.steps.len() == PAGE_STEPS || self.pieces >= PIECES || self.inline_bytes >= PAGE_INLINE_BYTES
+        self.plan.steps.len() == PAGE_STEPS
+            || self.pieces >= PIECES
+            || self.blobs >= PAGE_BLOBS
+            || self.inline_bytes >= PAGE_INLINE_BYTES
     }
 
     fn push(&mut self, planned: PlannedStep, detail: StepDetail) {
@@ -230,6 +246,7 @@ impl PlanPage {
         let source = target.map(|seq| earlier_object(rows, bucket, &key, seq)).transpose()?.flatten();
         for piece in source.iter().flat_map(|source| &source.detail.pieces) {
             self.pieces += 1;
+            self.blobs += usize::from(matches!(piece.source, PieceSource::Blob(_)));
             self.inline_bytes += if matches!(piece.source, PieceSource::Inline(_)) { piece.len } else { 0 };
         }
         self.pieces += current.as_ref().map_or(0, |current| current.detail.pieces.len().saturating_sub(1));

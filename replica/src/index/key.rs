@@ -63,6 +63,7 @@
 //! 72  LastChanges  bucket u64 | key                                time of the key's last change, what it restored
 //! 73  Activity     bucket u64 | time u64                           totals of writes and deletes before that second
 //! 74  Setbacks     bucket u64                                      the times at which the clock went backwards
+//! 75  AccessSince  –                                               the time since which histories record ACLs and tags
 //! ```
 //!
 //! Numbers are big-endian, so they sort correctly as bytes. An object key at the end of a row key is stored unchanged,

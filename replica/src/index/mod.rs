@@ -87,6 +87,7 @@ pub use record::{ActiveSplit, BlobRow, Lineage, RetainedUsage, RootRecord, Usage
 pub use rehearsal::{Rehearsal, RehearsedGroup};
 pub use requests::Remembered;
 pub use seals::CensusScan;
+pub use setbacks::is_setback;
 pub use site::TermRecord;
 pub use snapshot::{IndexSnapshot, Installer};
 pub use split::{RowLocator, RowWeight, is_in_force, middle};

@@ -33,6 +33,7 @@ impl Index {
         let usage = self.usage(bucket.id);
         let is_full = usage.weight().objects + usage.uploads >= limit;
         let is_versioned = bucket.versioning() != Versioning::Off;
+        let is_beyond = |part: u16| quota.bytes.is_some() && u64::from(part) * usage.uploads > limit;
         let is_absent = |key: &ObjectKey| self.object(bucket.id, key).map(|object| object.is_none());
 
         Ok(match write {
@@ -41,14 +42,24 @@ impl Index {
             Write::Rename(_) => is_full && is_versioned,
             Write::CreateUpload { .. } => is_full,
             // Parts are not counted, but their numbers bound them.
-            Write::PutPart(part) if quota.bytes.is_some() && part.body.len() < ROW_BYTES => {
-                u64::from(part.number) * usage.uploads > limit
+            Write::PutPart(part) => is_beyond(part.number) && part.body.len() < ROW_BYTES,
+            Write::CopyPart(part) if is_beyond(part.number) => {
+                let name = part.from_key.as_str().as_bytes();
+                let source = versions::by_seq(self.reader().rows(), part.from_bucket, name, part.from_seq)?;
+                source.is_some_and(|source| source.summary.size < ROW_BYTES)
             }
             Write::Delete { keys, .. } if is_versioned => {
                 let is_history_full = quota.bytes.is_some() && self.uncharged_changes(bucket) >= limit;
                 for delete in keys {
                     let adds_row = match delete.version {
                         None => is_full && is_absent(&delete.key)?,
+                        // The batch may add the marker that it then removes.
+                        Some(_)
+                            if is_history_full
+                                && keys.iter().any(|it| it.version.is_none() && it.key == delete.key) =>
+                        {
+                            true
+                        }
                         Some(version) if is_history_full => {
                             let newest =
                                 versions::newest(self.reader().rows(), bucket.id, delete.key.as_str().as_bytes())?;

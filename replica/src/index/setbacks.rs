@@ -27,12 +27,12 @@ pub struct Setbacks {
     seen_ms: u64,
 }
 
-/// Whether the history has times that are clearly after `now_ms`.
-pub fn is_ahead(history: &HistoryState, now_ms: u64) -> bool {
-    newest_ms(history) > now_ms.saturating_add(TOLERANCE_MS)
+/// Whether a clock that shows `now_ms` after `before_ms` was set back.
+pub fn is_setback(before_ms: u64, now_ms: u64) -> bool {
+    before_ms > now_ms.saturating_add(TOLERANCE_MS)
 }
 
-fn newest_ms(history: &HistoryState) -> u64 {
+pub fn newest_ms(history: &HistoryState) -> u64 {
     history.latest_ms.max(history.horizon_ms)
 }
 
@@ -41,19 +41,23 @@ impl Setbacks {
         Ok(rows.record(&key::bucket(Table::Setbacks, bucket))?.unwrap_or_default())
     }
 
-    /// The record after the clock has shown `now_ms`.
+    /// The record after the clock has shown `now_ms`. `before_ms` is an earlier reading of it, or 0.
     pub fn at(
         &self,
         rows: GroupRows<'_>,
         bucket: BucketId,
         history: &HistoryState,
         now_ms: u64,
+        before_ms: u64,
     ) -> Result<Self, IndexError> {
         let mut list = self.list.clone();
         let is_open = list.iter().any(|setback| setback.passed_ms.is_none());
-        let last_ms = if is_open { self.seen_ms } else { newest_ms(history) };
+        let mut last_ms = if is_open { self.seen_ms } else { newest_ms(history) };
+        if list.iter().all(|setback| setback.last_ms != before_ms) {
+            last_ms = last_ms.max(before_ms);
+        }
 
-        if last_ms <= now_ms.saturating_add(TOLERANCE_MS) {
+        if !is_setback(last_ms, now_ms) {
             for setback in list.iter_mut().filter(|setback| setback.last_ms < now_ms) {
                 setback.passed_ms.get_or_insert(now_ms);
             }

@@ -208,7 +208,6 @@ impl GarbageCollector {
         // A change of leader applies an entry, so the group does not stay idle if this node becomes its leader.
         Ok(!index.trash(cursor, before(self.settings.grace), 1)?.is_empty()
             || group.leads() && index.reader().is_collectable(at_ms.saturating_sub(TRASH_MS))?
-            || group.leads() && !index.unrecorded_setbacks(at_ms)?.is_empty()
             || group.leads()
                 && !index.is_expiry_paused()
                 && (index.reader().forget_batch(before(self.settings.undelete), 1)?.is_some()
@@ -271,11 +270,8 @@ impl GarbageCollector {
     async fn trim_histories(&self, group: &RaftGroup) -> Result<(), String> {
         let now_ms = self.custody.member.now_ms();
         let until = Instant::now() + PURGE_TIME_BUDGET;
-        let mut setbacks = group.index().unrecorded_setbacks(now_ms).map_err(|error| error.to_string())?;
         loop {
-            let mut due =
-                if group.index().is_expiry_paused() { Vec::new() } else { group.index().due_histories(now_ms) };
-            due.append(&mut setbacks);
+            let due = if group.index().is_expiry_paused() { Vec::new() } else { group.index().due_histories(now_ms) };
             if due.is_empty() {
                 return Ok(());
             }

@@ -20,6 +20,7 @@
 //! | `requests` | An idle group remembers no expired request IDs. |
 //! | `root` | Interrupted bucket operations complete, and the layout has the nodes' addresses. |
 //! | `scrub` | All stored data is verified periodically. |
+//! | `setbacks` | Histories record when the clock was set back. |
 //! | `slow_disk` | A node whose disk is slow leads no group. |
 //! | `split` | Planned shard splits are prepared and completed. |
 //! | `sweep` | The index holds no obsolete rows. |
@@ -53,6 +54,7 @@ pub(crate) mod repair;
 pub(crate) mod requests;
 pub(crate) mod root;
 pub(crate) mod scrub;
+pub(crate) mod setbacks;
 pub(crate) mod slow_disk;
 pub(crate) mod split;
 pub(crate) mod sweep;

@@ -17,10 +17,10 @@ use crate::cluster::OperationError;
 
 pub const UNREADABLE: &str = "no node that is up has the object's data: see `holdfast cluster status`";
 
-/// How long one request lets the nodes verify files. The remaining ones are only opened.
+/// How long one request lets the nodes verify large files. The remaining ones are only opened.
 const READ_TIME: Duration = Duration::from_secs(1);
 /// The number of blobs in one query.
-const QUERY_BLOBS: usize = 128;
+const QUERY_BLOBS: usize = 64;
 /// An object that would expire within this time does not count as restored.
 const LIFE_MIN_MS: u64 = 60_000;
 

@@ -251,10 +251,13 @@ pub async fn undelete(
         return Err(invalid("after", after, "a key, together with a prefix"));
     }
 
-    // Without rules and a start, the time decides nothing, and named keys do not depend on other shards.
-    let needs_time = bucket.configuration.lifecycle.is_some() || span.started.is_some();
+    // Without rules, the time decides nothing, and named keys do not depend on other shards.
+    let needs_time = bucket.configuration.lifecycle.is_some();
     let now_ms =
         if needs_time { BucketTimes::read(admin, &bucket).await?.now_ms } else { admin.seams.clock.unix_millis() };
+    if let Some(age) = span.started.as_ref().filter(|text| timestamp::parse_duration(text).is_some()) {
+        return Err(invalid("started", age, "the time that the interrupted restore has printed"));
+    }
     let started_ms = span.started.as_ref().map(|text| timestamp::parse_past(text, now_ms)).transpose();
     let restorer = Restorer {
         check: RestoreCheck::new(admin, &bucket, now_ms)?,

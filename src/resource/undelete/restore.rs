@@ -3,7 +3,7 @@
 use futures::{StreamExt, stream};
 use holdfast_wire::condition::{ETags, WriteCondition};
 use holdfast_wire::deleted::Undelete;
-use holdfast_wire::history::{HistoryQuery, HistoryResponse, LEAD_MAX_MS};
+use holdfast_wire::history::{HistoryQuery, HistoryResponse};
 use holdfast_wire::id::{BucketId, ObjectKey, Seq};
 use holdfast_wire::lock::ObjectLock;
 use holdfast_wire::object::{Attributes, Object};
@@ -73,12 +73,12 @@ impl Restorer<'_> {
     }
 
     async fn restore(&self, key: &ObjectKey, choice: Choice, source: UndeleteSource) -> Result<Outcome, AdminError> {
-        // Either the interrupted attempt has restored the key, or a client has written it, which counts as the later write.
         if self.started_ms.is_some() && source.current_ms >= self.started_ms {
-            return Ok(if source.current_ms > Some(self.check.now_ms + LEAD_MAX_MS) {
-                Err("its object is dated in the future, so it is unknown whether it was restored".to_owned())
+            return Ok(if source.is_restored {
+                Ok("already restored".to_owned())
             } else {
-                Ok("already written since the restore began".to_owned())
+                Err("a client may have written the key since the restore began: choose a version with --list"
+                    .to_owned())
             });
         }
         let Some(object) = source.object else { return Ok(Err(Refusal::NotKept.to_string())) };

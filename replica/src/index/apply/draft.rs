@@ -347,6 +347,7 @@ impl<'a> Draft<'a> {
     /// Raises the format version that the rows require to at least `format`.
     pub fn need(&mut self, format: u8) {
         if format > self.resident.format.max(1) {
+            self.date_access_records(format);
             self.put(key::table(Table::Format), &format);
             self.changes.resident.format = Some(format);
         }

@@ -39,7 +39,10 @@ pub fn configure(draft: &mut Draft<'_>, bucket: BucketId, window: Option<History
     if before.keep_ms.is_none() {
         history.horizon_ms = before.horizon_ms.max(before.latest_ms).max(now_ms);
     } else if history.keep_ms.is_some() && history.keep_ms < before.keep_ms && draft.expiry().pause.is_none() {
-        history.horizon_ms = history.cutoff_ms(now_ms);
+        // A horizon would hide that the shard replaces a lost one.
+        if draft.format() < HISTORY_DETAIL_FORMAT || !history.replaces_lost_shard() || history.is_due(now_ms) {
+            history.horizon_ms = history.cutoff_ms(now_ms);
+        }
     }
     draft.put_history(bucket, Some(history));
 }
@@ -110,16 +113,20 @@ pub fn note_amendment(
     last.and_then(|last| last.restored).map_or(Ok(()), |source| note_restored(draft, bucket, key, source))
 }
 
-/// Compares the entry's time with those of the history.
-fn note_time(draft: &mut Draft<'_>, bucket: BucketId) -> Result<(), IndexError> {
+/// Compares the entry's time with those of the history, and with `before_ms`.
+pub fn note_time(draft: &mut Draft<'_>, bucket: BucketId, before_ms: u64) -> Result<(), IndexError> {
     let now_ms = draft.place.now_ms;
     let Some(history) = draft.history(bucket).filter(|_| draft.format() >= HISTORY_DETAIL_FORMAT) else {
         return Ok(());
     };
 
+    if history.has_undated_loss() {
+        draft.change_history(bucket, |history| include(history, now_ms));
+    }
+
     let row = key::bucket(Table::Setbacks, bucket);
     let before: Setbacks = draft.record(&row)?.unwrap_or_default();
-    let after = before.at(draft.before(), bucket, &history, now_ms)?;
+    let after = before.at(draft.before(), bucket, &history, now_ms, before_ms)?;
     if after != before {
         draft.put(row, &after);
     }
@@ -137,7 +144,7 @@ pub fn note(
 ) -> Result<(), IndexError> {
     // A busy bucket pays for this only once a second.
     if draft.history(bucket).is_some_and(|history| history.latest_ms / SECOND_MS != draft.place.now_ms / SECOND_MS) {
-        note_time(draft, bucket)?;
+        note_time(draft, bucket, 0)?;
     }
 
     let link = key::history::last_change(bucket, key);
@@ -216,15 +223,12 @@ pub fn trim(draft: &mut Draft<'_>, bucket: BucketId) -> Result<CommandOutcome, I
     let Some(history) = draft.history(bucket) else { return Ok(CommandOutcome::Done) };
     let cutoff_ms = history.cutoff_ms(draft.place.now_ms);
 
-    if draft.format() >= HISTORY_DETAIL_FORMAT {
-        note_time(draft, bucket)?;
+    if draft.format() >= HISTORY_DETAIL_FORMAT && history.replaces_lost_shard() {
+        // Until the loss has left the window, there is nothing to erase.
         if !history.is_due(draft.place.now_ms) {
             return Ok(CommandOutcome::Done);
         }
-        // The loss has left the window.
-        if history.replaces_lost_shard() {
-            draft.change_history(bucket, |history| history.horizon_ms = history.oldest_ms.unwrap_or(0));
-        }
+        draft.change_history(bucket, |history| history.horizon_ms = history.oldest_ms.unwrap_or(0));
     }
 
     let next_row_ms = trim_rows(draft, bucket, cutoff_ms)?;

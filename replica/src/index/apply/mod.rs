@@ -100,6 +100,10 @@ pub fn apply(draft: &mut Draft<'_>, command: Command) -> Result<CommandOutcome, 
         Command::ExpireRuns(runs) => lifecycle::expire_runs(draft, &runs),
         Command::Collect { before_ms } => gc::collect(draft, before_ms),
         Command::Forget { before_ms } => undelete::forget(draft, before_ms),
+        Command::NoteTime { buckets, before_ms } => {
+            buckets.into_iter().try_for_each(|bucket| history::note_time(draft, bucket, before_ms))?;
+            Ok(CommandOutcome::Done)
+        }
         Command::TrimHistory { bucket } => history::trim(draft, bucket),
         Command::Quota { bucket, round, step } => quota::step(draft, bucket, round, step),
         Command::PlanSplit(plan) => Ok(split::plan(draft, plan)),

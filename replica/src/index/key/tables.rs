@@ -117,6 +117,8 @@ pub enum Table {
     Activity = 0x73,
     /// The setbacks of the clock that each bucket's history has seen.
     Setbacks = 0x74,
+    /// The time since which histories record ACLs and tags, if any of them is older.
+    AccessSince = 0x75,
 }
 
 impl Table {
@@ -178,6 +180,7 @@ impl Table {
         Self::LastChanges,
         Self::Activity,
         Self::Setbacks,
+        Self::AccessSince,
     ];
 
     /// The table of a key without group and generation.

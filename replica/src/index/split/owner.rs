@@ -63,6 +63,7 @@ impl Placements {
             | Table::ExpirySwitch
             | Table::Resumptions
             | Table::Setbacks
+            | Table::AccessSince
             | Table::SiteTerm
             | Table::Timeline
             | Table::FinishedAt

@@ -16,6 +16,7 @@ use holdfast_wire::history::{
 };
 use holdfast_wire::lifecycle::{Expiration, Lifecycle, Noncurrent, Rule};
 use holdfast_wire::lock::{BucketLock, DefaultRetention, LockMode, Period};
+use holdfast_wire::recovery::StepDetail;
 use holdfast_wire::request::{DeleteKey, Refusal, RootRefusal, StateConflict, Write, WriteOutcome};
 use holdfast_wire::split::SplitGoal;
 use holdfast_wire::usage::{Quota, QuotaShare};
@@ -431,8 +432,27 @@ fn a_shard_that_replaces_a_lost_one_dates_the_loss_until_it_leaves_the_window() 
     };
 
     lost.apply(put("a", inline("1")));
+    lost.install(|home| home.configuration.relations.history = Some(HistoryWindow { days: 1, ..WINDOW }));
     assert_eq!(loss(&lost), Some(Some(START_MS)));
-    lost.now_ms = START_MS + WINDOW.ms();
+    lost.now_ms = START_MS + WINDOW.day_ms;
     lost.trim();
     assert_eq!(loss(&lost), None);
+}
+
+#[test]
+fn the_acl_at_a_time_before_the_finalization_is_unknown() {
+    let mut shard = Shard::new(Versioning::Off);
+    shard.apply(put("a", inline("1")));
+    let before_ms = shard.now_ms;
+    shard.now_ms += 1;
+    shard.finalize();
+    shard.apply(delete(&["a"]));
+
+    let is_known = |to_ms| {
+        let response = shard.index.reader().plan_rewind(&to(to_ms), shard.now_ms).unwrap();
+        let HistoryResponse::Plan(page) = response else { panic!("{response:?}") };
+        let details = page.details.0.unwrap();
+        matches!(&details[0], StepDetail::Restores(object) if object.earlier.is_some())
+    };
+    assert_eq!([before_ms, before_ms + 1].map(is_known), [false, true]);
 }

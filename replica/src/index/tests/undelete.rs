@@ -294,3 +294,18 @@ fn the_oldest_objects_of_all_shards_make_room_first() {
     let cutoff = |bytes| crowding(&shards, bytes, 10).unwrap().map(|cutoff| cutoff.before_ms);
     assert_eq!([0, 5, 6, 15, 99].map(cutoff), [None, Some(11), Some(21), Some(31), Some(41)]);
 }
+
+#[test]
+fn the_write_of_a_client_is_not_taken_for_an_undelete() {
+    let (index, mut log) = begun();
+    let is_restored = || index.reader().undelete_source(BucketId(1), &key("a"), None).unwrap().is_restored;
+    for now_ms in 2..5 {
+        log.apply(&index, now_ms, put("a", inline("1")));
+    }
+    assert!(!is_restored());
+
+    log.apply(&index, 5, undelete("a", None, true));
+    assert!(is_restored());
+    log.apply(&index, 6, put("a", inline("2")));
+    assert!(!is_restored());
+}

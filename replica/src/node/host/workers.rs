@@ -26,6 +26,7 @@ use crate::task::requests::RequestEvictor;
 use crate::task::root::RootWorker;
 use crate::task::scrub::ScrubWorker;
 use crate::task::scrub::handover::HandoverVerifier;
+use crate::task::setbacks::SetbackRecorder;
 use crate::task::slow_disk::SlowDiskMonitor;
 use crate::task::split::{SplitDriver, SplitPreparer};
 use crate::task::sweep::IndexSweeper;
@@ -83,6 +84,7 @@ impl Host {
         workers.spawn(FormatWorker { member: member(), format: handler.coordinator.format.clone() });
         workers.spawn(PerGroup::new(groups(), FeedTrimmer { feeds: handler.feeds.clone(), health: health() }));
         workers.spawn(FeedDispatcher(handler.feeds.clone()));
+        workers.spawn(SetbackRecorder::new(member()));
         workers.spawn(GarbageCollector {
             custody: custody(),
             health: health(),

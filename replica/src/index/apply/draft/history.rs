@@ -1,5 +1,6 @@
 //! An entry's changes to the states of the buckets' histories.
 
+use holdfast_wire::format::HISTORY_DETAIL_FORMAT;
 use holdfast_wire::history::HistoryState;
 use holdfast_wire::id::BucketId;
 
@@ -31,6 +32,17 @@ impl Draft<'_> {
     /// Whether this entry has removed the row.
     pub fn has_removed(&self, suffix: &[u8]) -> bool {
         matches!(self.changes.records.get(suffix), Some(None))
+    }
+
+    /// Stores the time if existing histories begin to record ACLs and tags with `format`.
+    pub(super) fn date_access_records(&mut self, format: u8) {
+        if self.format() < HISTORY_DETAIL_FORMAT
+            && format >= HISTORY_DETAIL_FORMAT
+            && !self.resident.histories.is_empty()
+        {
+            let now_ms = self.place.now_ms;
+            self.put(key::table(Table::AccessSince), &now_ms);
+        }
     }
 
     pub(super) fn finish_histories(&mut self) {

@@ -56,9 +56,9 @@ fn an_idle_bucket_remembers_a_setback_after_the_clock_has_caught_up() {
 
     for now_ms in [then_ms, then_ms + 2 * ERROR_MS] {
         shard.now_ms = now_ms;
-        assert_eq!(shard.index.unrecorded_setbacks(now_ms).unwrap(), [BUCKET]);
-        shard.apply_now(Command::TrimHistory { bucket: BUCKET });
-        assert!(shard.index.unrecorded_setbacks(now_ms).unwrap().is_empty());
+        assert_eq!(shard.index.unrecorded_setbacks(now_ms, 0).unwrap(), [BUCKET]);
+        shard.apply_now(Command::NoteTime { buckets: vec![BUCKET], before_ms: 0 });
+        assert!(shard.index.unrecorded_setbacks(now_ms, 0).unwrap().is_empty());
     }
     assert_eq!(failing_keys(&shard, then_ms), ["ahead"]);
 }
@@ -76,4 +76,17 @@ fn changes_that_were_dated_too_early_put_the_times_until_the_correction_in_doubt
     let setbacks = shard.index.reader().setbacks(BUCKET, shard.now_ms + ERROR_MS).unwrap();
     let is_in_doubt = |to_ms| setbacks.iter().any(|setback| setback.may_predate(to_ms));
     assert_eq!([then_ms - 2 * ERROR_MS, then_ms, shard.now_ms].map(is_in_doubt), [false, true, false]);
+}
+
+#[test]
+fn a_leader_records_a_setback_that_leaves_the_times_of_a_quiet_bucket_in_order() {
+    let mut shard = shard(true);
+    let before_ms = shard.now_ms;
+    shard.now_ms -= ERROR_MS;
+    assert_eq!(shard.index.unrecorded_setbacks(shard.now_ms, before_ms).unwrap(), [BUCKET]);
+    shard.apply(Command::NoteTime { buckets: vec![BUCKET], before_ms });
+    assert!(shard.index.unrecorded_setbacks(shard.now_ms, before_ms).unwrap().is_empty());
+    shard.apply(put("a", inline("bad")));
+
+    assert!(shard.index.reader().setbacks(BUCKET, before_ms + 1000).unwrap()[0].may_predate(before_ms));
 }

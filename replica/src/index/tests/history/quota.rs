@@ -2,8 +2,8 @@
 
 use holdfast_wire::acl::{Acl, Grantee, Permission};
 use holdfast_wire::configuration::Versioning;
-use holdfast_wire::id::VersionId;
-use holdfast_wire::request::{Amend, Amendment, DeleteKey, Write, WriteOutcome};
+use holdfast_wire::id::{UploadId, VersionId};
+use holdfast_wire::request::{Amend, Amendment, CopyPart, DeleteKey, Write, WriteOutcome};
 use holdfast_wire::usage::Quota;
 
 use super::{BUCKET, Shard, WINDOW};
@@ -44,6 +44,19 @@ fn delete_versions(versions: &[Option<VersionId>]) -> Command {
     Command::Write(Write::Delete { bucket: BUCKET, keys: keys.collect(), bypass_governance: false })
 }
 
+fn copy_part(shard: &Shard, number: u16) -> Command {
+    let from_seq = shard.index.object(BUCKET, &key("a")).unwrap().unwrap().summary.seq;
+    Command::Write(Write::CopyPart(CopyPart {
+        bucket: BUCKET,
+        key: key("a"),
+        upload: UploadId(1000),
+        number,
+        from_bucket: BUCKET,
+        from_key: key("a"),
+        from_seq,
+    }))
+}
+
 fn amend(change: Amendment) -> Command {
     Command::Write(Write::Amend(Amend { bucket: BUCKET, key: key("a"), version: None, change }))
 }
@@ -51,12 +64,13 @@ fn amend(change: Amendment) -> Command {
 #[test]
 fn no_request_adds_rows_forever() {
     type Request = fn(&Shard, u16) -> Command;
-    let requests: [(&str, Request); 7] = [
+    let requests: [(&str, Request); 8] = [
         ("markers in turns", |shard, round| delete_versions(&[versions(shard)[0].filter(|_| round % 2 == 1)])),
         ("markers in one batch", |shard, round| delete_versions(&[versions(shard)[0].filter(|_| round > 0), None])),
         ("markers of absent keys", |_, round| delete(&[&round.to_string()])),
         ("empty objects", |_, round| put(&round.to_string(), inline(""))),
         ("empty copies", |shard, round| copy(&shard.index, "a", &round.to_string())),
+        ("empty copied parts", |shard, round| copy_part(shard, round + 1)),
         ("uploads", |_, round| create_upload("a", round.into())),
         ("empty parts", |_, round| put_part("a", 1000, round + 1, inline(""))),
     ];
@@ -89,4 +103,13 @@ fn a_bucket_that_changes_have_filled_can_be_made_private_and_emptied() {
     shard.now_ms += WINDOW.ms();
     shard.trim();
     assert_eq!(shard.index.usage(BUCKET).weight(), Default::default());
+}
+
+#[test]
+fn a_batch_cannot_add_and_remove_the_null_marker_forever() {
+    for is_finalized in [false, true] {
+        let mut shard = shard(is_finalized);
+        shard.install(|home| home.configuration.versioning = Versioning::Suspended);
+        assert!(!(0..ROUNDS).all(|_| is_accepted(&mut shard, delete_versions(&[None, Some(VersionId::Null)]))));
+    }
 }
