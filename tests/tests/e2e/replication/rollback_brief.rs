@@ -24,9 +24,7 @@ fn retain_until(year: u32) -> Call {
 }
 
 fn rename(from: &str) -> Call {
-    put(RENAMED, "dir/target", "")
-        .query("renameObject", "")
-        .header("x-amz-rename-source", &format!("/{RENAMED}/{from}"))
+    put(RENAMED, "dir/target", "").query("renameObject", "").header("x-amz-rename-source", from)
 }
 
 async fn pair(sites: &Sites, bucket: &str) -> Test {
@@ -105,6 +103,27 @@ async fn a_standby_that_is_rolled_back_during_a_pass_gets_another() {
         let mut west = sites.west.client();
         let probe = async || reads(&mut west, get(PRIMARY, "k"), "data").await.map_err(|it| it.to_string());
         Ok(wait::until("the repair", SETTLES_WITHIN, probe).await?)
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rollback_after_the_demotion_is_no_planned_switch() {
+    on_sites(small(), small(), async |sites| -> Test {
+        sites.connect(PRIMARY).await?;
+        done(&mut sites.east.client(), Call::bucket(Method::PUT, PRIMARY)).await?;
+        pair(sites, PRIMARY).await?;
+        let snapshot = DiskSnapshot::take_live(&mut sites.west)?;
+        done(&mut sites.east.client(), put(PRIMARY, "k", "data")).await?;
+        sites.east.run(&format!("replicate demote {PRIMARY}")).await?;
+        snapshot.restore(&mut sites.west).await?;
+
+        for site in [&sites.west, &sites.east] {
+            let (code, output) = site.attempt(&format!("replicate promote {PRIMARY}")).await?;
+            must(code == Some(1) && output.contains("has not handed over"), output)?;
+        }
+        sites.east.run(&format!("replicate promote {PRIMARY} --force")).await?;
+        comes_to(&mut sites.west.client(), get(PRIMARY, "k"), 200, "data").await
     })
     .await;
 }
