@@ -25,6 +25,7 @@ use tokio::time::Instant;
 
 use super::object_body::{Assembly, ObjectBody};
 use super::{Handler, census, history};
+use crate::file::blocking;
 use crate::group::RaftGroup;
 use crate::index::CensusScan;
 

@@ -143,7 +143,7 @@ fn records_are_these_bytes() {
     let genesis = RootCommand::Genesis { cluster: ClusterId(5), layout, replicas: 3 };
     let mut frozen = bucket(1);
     (frozen.state, frozen.placement) = (BucketState::Deleting, Placement::WholeKey);
-    let golden: [(&str, Bytes, &str); 21] = [
+    let golden: [(&str, Bytes, &str); 22] = [
         (
             "Applied",
             encode(&ApplyProgress { position: Some(position), hash: 1 << 63 }),

@@ -46,6 +46,7 @@ impl Cluster {
         let count = count as u64;
         Self {
             net: MemoryNet::default(),
+            clock: clock(),
             config: NodeConfig { peers, timings, shards: 2, replicas, ..NodeConfig::default() },
             nodes: (0..count).map(|_| None).collect(),
             disks: (0..count).map(|at| SimulatedFiles::new(100 + at)).collect(),
