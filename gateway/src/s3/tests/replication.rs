@@ -98,7 +98,7 @@ async fn the_retry_of_an_applied_upload_gets_its_outcome_after_a_fence() {
 
     gateway.node.change_replication(ReplicationChange::Fence).await;
     // The gateway's record of the bucket expires.
-    tokio::time::sleep(std::time::Duration::from_secs(30)).await;
+    tokio::time::sleep(Duration::from_secs(30)).await;
 
     for path in &paths {
         assert_eq!(put(path, "new").await.status, 403, "{path}");
