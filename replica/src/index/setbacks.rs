@@ -65,7 +65,12 @@ impl Setbacks {
         }
 
         let first_ms = first_row_after(rows, bucket, now_ms)?.map_or(last_ms, |first_ms| first_ms.min(last_ms));
-        let exact_ms = last_row_until(rows, bucket, now_ms)?.max(history.horizon_ms);
+        // A setback that is found as format 6 begins may be old, so the changes before it are unknown.
+        let finalized_ms: Option<u64> = rows.record(&key::table(Table::AccessSince))?;
+        let may_be_old = finalized_ms.is_some_and(|finalized_ms| now_ms <= finalized_ms + TOLERANCE_MS);
+        let last_exact_ms = if may_be_old { 0 } else { last_row_until(rows, bucket, now_ms)? };
+        let exact_ms = last_exact_ms.max(history.horizon_ms);
+
         list.push(ClockSetback { exact_ms, back_to_ms: now_ms, first_ms, last_ms, passed_ms: None });
         list.retain(|setback| setback.passed_ms.is_none_or(|passed_ms| passed_ms > history.horizon_ms));
         if list.len() > SETBACKS_MAX {

@@ -42,6 +42,7 @@ fn only_the_keys_that_were_dated_ahead_fail_and_they_stay_as_they_are() {
         assert_eq!(failing_keys(&shard, then_ms), ["ahead", "deleted"], "{is_finalized}");
         assert_eq!(failing_keys(&shard, exact_ms).is_empty(), is_finalized);
 
+        shard.finalize();
         let steps = plan_at(&shard.index, to(then_ms), shard.now_ms).unwrap();
         assert_eq!(refusals(shard.apply(rewind(steps, 0))), [Refusal::SourceChanged, Refusal::NotKept]);
         assert_eq!(["ahead", "other"].map(|name| shard.text(name).unwrap()), ["second", "first"]);
