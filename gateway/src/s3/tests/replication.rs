@@ -82,7 +82,7 @@ async fn a_standby_refuses_an_upload_but_a_cached_role_does_not() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_retry_of_an_applied_upload_gets_its_outcome_after_a_fence() {
+async fn the_retry_of_an_applied_upload_gets_its_outcome_after_a_demotion() {
     let gateway = Gateway::start().await;
     make_standby(&gateway.node).await;
     gateway.node.change_replication(PROMOTE).await;
@@ -96,7 +96,9 @@ async fn the_retry_of_an_applied_upload_gets_its_outcome_after_a_fence() {
         assert_eq!(put(path, "applied").await.status, 200);
     }
 
-    gateway.node.change_replication(ReplicationChange::Fence).await;
+    let demoting = gateway.node.change_replication(ReplicationChange::BeginDemote).await;
+    let until_ms = ReplicationLink::of(&demoting).unwrap().until_ms;
+    gateway.node.change_replication(ReplicationChange::EndDemote { until_ms }).await;
     // The gateway's record of the bucket expires.
     tokio::time::sleep(Duration::from_secs(30)).await;
 
