@@ -23,6 +23,16 @@ fn the_same_seed_gives_the_same_trace_in_every_process() {
 }
 
 #[test]
+fn a_clock_that_is_behind_while_a_node_is_down_shortens_no_lock() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let path = dir.path().join("trace");
+    let (sound, text) = sim(&["clocks", "--seed", "9", "--safety", "3", "--trace", &path.display().to_string()]);
+    assert!(sound, "{text}");
+    let trace = std::fs::read_to_string(path).expect("a trace was written");
+    assert!(trace.contains("is -31536000000 ms off after a power cut"));
+}
+
+#[test]
 fn a_migration_under_faults_loses_nothing_and_reads_through_the_cache() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let path = dir.path().join("trace");
