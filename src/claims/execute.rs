@@ -11,12 +11,13 @@ use serde_json::{Value, json};
 
 use super::claim::{Claim, ClaimId, FINALIZER, LABEL, Metadata};
 use super::kubernetes::{Kind, KubernetesError, claim_path, core_path};
-use super::observe::{AttemptError, emptying_rules, stores_tenants};
+use super::observe::{AttemptError, stores_tenants};
 use super::plan::{BucketStep, ClaimStep, RecordStep, Step};
 use super::record::Record;
 use super::{Claims, access, manifest};
 use crate::admin::{Admin, AdminError};
 use crate::resource::key::KeyUpdate;
+use crate::resource::lifecycle::emptying::emptying_rules;
 use crate::resource::policy::PolicySpec;
 use crate::resource::principal::{self, Principal};
 use crate::resource::user::UserSpec;

@@ -46,7 +46,6 @@ use self::backlog::Backlog;
 use self::claim::Claim;
 use self::class::Class;
 use self::kubernetes::Kubernetes;
-pub use self::observe::is_emptying;
 use self::provisioner::Provisioner;
 use self::record::Record;
 use self::watch::Watcher;

@@ -4,7 +4,6 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::{Document, Versioning};
 use holdfast_wire::format::TENANT_FORMAT;
 use holdfast_wire::history::HistoryWindow;
-use holdfast_wire::lifecycle::Lifecycle;
 use holdfast_wire::migration::ShardBucketState;
 use holdfast_wire::replication::SiteRole;
 use holdfast_wire::site::SiteMember;
@@ -19,11 +18,8 @@ use super::record::Record;
 use super::{Claims, access, manifest};
 use crate::admin::{Admin, AdminError};
 use crate::resource::cluster::finalize::known_format;
-use crate::resource::lifecycle::rules::{self, RuleEntry};
+use crate::resource::lifecycle::emptying::is_emptying;
 use crate::resource::{bucket, history, remote, site, tenant};
-
-/// The length of a day in the rule that empties a bucket, in milliseconds.
-const EMPTYING_DAY_MS: u64 = 1000;
 
 /// An attempt to serve a claim has failed, and will be repeated.
 #[derive(Debug, thiserror::Error)]
@@ -201,16 +197,4 @@ fn bucket_facts(bucket: &Bucket, id: &ClaimId) -> Result<BucketFacts, AdminError
         is_emptying: is_emptying(bucket)?,
         is_empty: false,
     })
-}
-
-/// Whether the bucket is being emptied because its claim was deleted.
-pub fn is_emptying(bucket: &Bucket) -> Result<bool, AdminError> {
-    Ok(bucket.configuration.lifecycle == emptying_rules()?)
-}
-
-/// The rules under which every object, version and delete marker expires within seconds, unless it is locked.
-pub fn emptying_rules() -> Result<Option<Lifecycle>, AdminError> {
-    let id = "the bucket's claim was deleted".to_owned();
-    let rule = RuleEntry { id, expire_days: Some(1), noncurrent_days: Some(1), ..RuleEntry::default() };
-    rules::parse(&[rule], EMPTYING_DAY_MS)
 }

@@ -12,8 +12,8 @@ use tokio::time::Instant;
 
 use super::{HistoryError, ask_shard};
 use crate::admin::{Admin, AdminError};
-use crate::claims;
 use crate::cluster::OperationError;
+use crate::resource::lifecycle::emptying::is_emptying;
 
 pub const UNREADABLE: &str = "no node that is up has the object's data: see `holdfast cluster status`";
 
@@ -36,7 +36,7 @@ pub struct RestoreCheck<'a> {
 impl<'a> RestoreCheck<'a> {
     /// Fails if nothing that is restored to the bucket would stay.
     pub fn new(admin: &'a Admin, bucket: &'a Bucket, now_ms: u64) -> Result<Self, AdminError> {
-        if claims::is_emptying(bucket)? {
+        if is_emptying(bucket)? {
             return Err(AdminError::conflict(HistoryError::Reclaimed(bucket.name.to_string())));
         }
         Ok(Self { admin, bucket, now_ms, read_until: Instant::now() + READ_TIME })

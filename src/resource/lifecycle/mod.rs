@@ -1,6 +1,7 @@
 //! Lifecycle rules, the progress of expiration, and a preview of what will expire.
 
 pub mod command;
+pub mod emptying;
 pub mod pause;
 pub mod routes;
 pub mod rules;
