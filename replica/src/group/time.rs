@@ -7,7 +7,7 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::error::CallError;
 use holdfast_wire::history::HistoryWindow;
 use holdfast_wire::replication::ReplicationChange;
-use holdfast_wire::request::{Amendment, Write};
+use holdfast_wire::request::Write;
 use holdfast_wire::site::SiteChange;
 use tokio::time::{Instant, sleep};
 
@@ -24,9 +24,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 enum TimeUse {
     /// No data depends on it. This includes everything that repairs a cluster or revokes access.
     Incidental,
-    /// A lifetime starts at it, so it must not be too early.
+    /// It is recorded, but no rule depends on it yet. It should not be too early.
     Dates,
-    /// It may end a lifetime or a lock, so it must not be too late either.
+    /// A lifetime or a lock may start or end at it, so a majority of the machines must agree on it.
     Expires,
 }
 
@@ -84,7 +84,7 @@ impl RaftGroup {
 
 fn time_use(command: &Command, index: &Index) -> TimeUse {
     if let Some(write) = command.write() {
-        return if may_end_lock(write, index) { TimeUse::Expires } else { TimeUse::Dates };
+        return if depends_on_time(write, index) { TimeUse::Expires } else { TimeUse::Dates };
     }
 
     // `Collect`, `Forget` and the trimming of feeds carry a cutoff of their own.
@@ -109,14 +109,12 @@ fn time_use(command: &Command, index: &Index) -> TimeUse {
     }
 }
 
-fn may_end_lock(write: &Write, index: &Index) -> bool {
-    let checks_retention = match write {
-        Write::Delete { keys, .. } => keys.iter().any(|key| key.version.is_some()),
-        Write::Amend(amend) => matches!(amend.change, Amendment::Retention { .. }),
-        Write::Replicate(_) => true,
-        _ => false,
-    };
-    checks_retention && index.bucket(write.bucket()).is_some_and(|bucket| bucket.configuration.lock.is_some())
+/// Whether the bucket has a rule by which a wrong time would end a lock, or shorten the life of an object.
+fn depends_on_time(write: &Write, index: &Index) -> bool {
+    index.bucket(write.bucket()).is_some_and(|bucket| {
+        let configuration = &bucket.configuration;
+        configuration.lock.is_some() || configuration.lifecycle.is_some() || HistoryWindow::of(&bucket).is_some()
+    })
 }
 
 /// A new or shorter window fixes for good how far back the history reaches.

@@ -144,14 +144,18 @@ async fn a_machine_with_most_disks_has_one_vote() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn two_of_five_machines_take_writes_but_neither_backdate_nor_unlock() {
+async fn two_of_five_machines_neither_start_nor_end_a_lock() {
     for skew_ms in [0, -YEAR_MS, YEAR_MS] {
         let mut vault = Vault::start("abcde").await;
+        let plain = vault.cluster.create_bucket("plain").await.id;
+        let mut keys = (0..).map(|number| format!("{number}/key").parse().unwrap());
+        let key = keys.find(|key| vault.cluster.shard_of(plain, key) == vault.shard).unwrap();
         vault.restart_quorum([skew_ms; 2]).await;
-        match skew_ms {
-            0 => vault.assert_right_time().await,
-            ..0 => assert_in_doubt(vault.put().await),
-            1.. => assert_in_doubt(vault.delete_locked().await),
-        }
+
+        assert_in_doubt(vault.put().await);
+        assert_in_doubt(vault.delete_locked().await);
+
+        let written = vault.write(Write::Put(put(plain, key, NewBody::Inline("body".into())))).await;
+        assert_eq!(matches!(written, Ok(WriteOutcome::Stored { .. })), skew_ms >= 0, "{written:?}");
     }
 }
