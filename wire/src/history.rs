@@ -154,10 +154,12 @@ pub enum HistoryQuery {
         key: ObjectKey,
         seq: Option<Seq>,
     },
-    /// Which of these blobs the shard's members cannot supply. Files are read for `read_ms`, and large ones are then only opened.
+    /// Which of these blobs the shard's members cannot supply. They read files for `read_ms`.
     Unreadable {
         blobs: Vec<BlobId>,
         read_ms: u32,
+        /// Whether a large file counts only once it has been read to its end. Otherwise it then only has to open.
+        must_read: bool,
     },
 }
 
@@ -220,7 +222,8 @@ pub enum HistoryResponse {
     },
     Times(ShardTimes),
     Source(Box<UndeleteSource>),
-    Unreadable(Vec<BlobId>),
+    /// `None` while files are still being read.
+    Unreadable(Option<Vec<BlobId>>),
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

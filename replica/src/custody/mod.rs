@@ -32,6 +32,7 @@ pub(crate) mod leases;
 pub(crate) mod missing;
 pub(crate) mod pending;
 pub(crate) mod probe;
+mod probe_reads;
 pub(crate) mod proof;
 pub(crate) mod report;
 pub(crate) mod share;
@@ -67,6 +68,7 @@ pub(crate) struct Custody {
     saving: tokio::sync::Mutex<()>,
     handovers: handover::HandoverMarks,
     heirs: descendants::DescendantCache,
+    probe_reads: probe_reads::ProbeReads,
     missing: missing::MissingScanCache,
 }
 
@@ -84,6 +86,7 @@ impl Custody {
             saving: Default::default(),
             handovers: Default::default(),
             heirs: Default::default(),
+            probe_reads: Default::default(),
             missing: Default::default(),
         }
     }

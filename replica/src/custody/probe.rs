@@ -1,7 +1,8 @@
 //! Finds out whether blobs can be read now, before a rewind or an undelete makes their objects current.
 //!
-//! A rewind must not take as long as reading its data. So large files are verified for a limited time, after which one
-//! counts if it opens and no read or scrub has found it damaged.
+//! An object that replaces another is read in full. Restoring deleted keys should not take as long as reading their
+//! data, so their large files are verified for a limited time. After that, one counts if it opens and no read or scrub
+//! has found it damaged.
 
 use std::time::Duration;
 
@@ -18,7 +19,7 @@ use crate::blob::BlobForm;
 use crate::group::RaftGroup;
 use crate::group::quorum::is_quorum;
 
-/// The RPC path that takes a [`Probe`], and returns the form of a usable file as `Option<BlobForm>`.
+/// The RPC path that takes a [`Probe`], and returns a [`ProbedFile`].
 pub const PROBE: &str = "/blob/probe";
 
 /// How long a member has to respond, in addition to the time for reading.
@@ -31,23 +32,35 @@ const CONCURRENCY: usize = 16;
 pub struct Probe {
     file: BlobQuery,
     read_time: Duration,
+    must_read: bool,
 }
 
-/// The blobs that the responding members can neither supply nor rebuild. Fails if those are no majority.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub enum ProbedFile {
+    Usable(BlobForm),
+    Unusable,
+    BeingRead,
+}
+
+/// The blobs that the responding members can neither supply nor rebuild; `None` while they are still reading. Fails if
+/// those members are no majority.
 pub async fn unreadable(
     custody: &Custody,
     group: &RaftGroup,
     blobs: Vec<BlobId>,
     read_time: Duration,
-) -> Result<Vec<BlobId>, CallError> {
+    must_read: bool,
+) -> Result<Option<Vec<BlobId>>, CallError> {
     let read_until = Instant::now() + read_time;
-    let mut unreadable = Vec::new();
+    let mut verdicts = Vec::new();
     for batch in blobs.chunks(CONCURRENCY) {
-        let checks: Vec<_> = batch.iter().map(|blob| is_readable(custody, group, *blob, read_until)).collect();
-        let verdicts = try_join_all(checks).await?;
-        unreadable.extend(batch.iter().zip(verdicts).filter_map(|(blob, is_readable)| (!is_readable).then_some(*blob)));
+        let checks: Vec<_> =
+            batch.iter().map(|blob| is_readable(custody, group, *blob, read_until, must_read)).collect();
+        verdicts.extend(try_join_all(checks).await?);
     }
-    Ok(unreadable)
+
+    let unreadable = blobs.iter().zip(&verdicts).filter(|(_, verdict)| **verdict == Some(false));
+    Ok(verdicts.iter().all(Option::is_some).then(|| unreadable.map(|(blob, _)| *blob).collect()))
 }
 
 async fn is_readable(
@@ -55,63 +68,82 @@ async fn is_readable(
     group: &RaftGroup,
     blob: BlobId,
     read_until: Instant,
-) -> Result<bool, CallError> {
+    must_read: bool,
+) -> Result<Option<bool>, CallError> {
     let file = BlobQuery { group: group.id(), blob };
-    let probe = || Probe { file, read_time: read_until.saturating_duration_since(Instant::now()) };
+    let probe = || Probe { file, read_time: read_until.saturating_duration_since(Instant::now()), must_read };
     let own = respond(custody, probe()).await;
     let mut responded = Vec::from_iter(own.is_ok().then(|| custody.member.id()));
-    let mut forms = Vec::from_iter(own.ok().flatten());
+    let mut forms = match own {
+        Ok(ProbedFile::BeingRead) => return Ok(None),
+        Ok(ProbedFile::Usable(form)) => vec![form],
+        Ok(ProbedFile::Unusable) | Err(_) => Vec::new(),
+    };
     if share::rebuilds(&forms) {
-        return Ok(true);
+        return Ok(Some(true));
     }
 
     let peers = custody.member.peers_in(group.id());
     let mut responses: Race<'_, _> = peers.into_iter().map(|node| ask(custody, node, probe())).collect();
+    let mut is_being_read = false;
     while let Some(response) = responses.next().await {
-        let Ok((node, form)) = response else { continue };
+        let Ok((node, probed)) = response else { continue };
         responded.push(node);
-        forms.extend(form);
+        match probed {
+            ProbedFile::Usable(form) => forms.push(form),
+            ProbedFile::BeingRead => is_being_read = true,
+            ProbedFile::Unusable => {}
+        }
         if share::rebuilds(&forms) {
-            return Ok(true);
+            return Ok(Some(true));
         }
     }
 
+    if is_being_read {
+        return Ok(None);
+    }
     if !is_quorum(&group.membership().sets, &responded) {
         return Err(CallError::unavailable("too few voters have reported whether they have an object's data"));
     }
-    Ok(false)
+    Ok(Some(false))
 }
 
-async fn ask(custody: &Custody, node: NodeId, probe: Probe) -> Result<(NodeId, Option<BlobForm>), CallError> {
+async fn ask(custody: &Custody, node: NodeId, probe: Probe) -> Result<(NodeId, ProbedFile), CallError> {
     let within = probe.read_time + TIMEOUT;
-    let form = match custody.member.ask_peer(node, PROBE, &probe, within).await {
+    let probed = match custody.member.ask_peer(node, PROBE, &probe, within).await {
         // Release 0.3.0 can only read the whole file.
         Err(CallError::Malformed { .. }) => {
-            custody.member.ask_peer(node, INTACT_FORM_PATH, &probe.file, within).await?
+            let form: Option<BlobForm> = custody.member.ask_peer(node, INTACT_FORM_PATH, &probe.file, within).await?;
+            form.map_or(ProbedFile::Unusable, ProbedFile::Usable)
         }
         response => response?,
     };
-    Ok((node, form))
+    Ok((node, probed))
 }
 
 /// Handles [`PROBE`].
-pub async fn respond(custody: &Custody, Probe { file, read_time }: Probe) -> Result<Option<BlobForm>, CallError> {
+pub async fn respond(custody: &Custody, Probe { file, read_time, must_read }: Probe) -> Result<ProbedFile, CallError> {
     let stored = match custody.blobs.open_stored(file.group, file.blob).await {
         Ok(Some(stored)) if !custody.blobs.is_damaged(file.group, file.blob) => stored,
         Err(error) if !error.is_bad_copy() => return Err(error.into()),
-        Ok(_) | Err(_) => return Ok(None),
+        Ok(_) | Err(_) => return Ok(ProbedFile::Unusable),
     };
+    let usable = ProbedFile::Usable(stored.held().form);
 
     let verified = if stored.held().len <= ALWAYS_READ_BYTES {
         stored.verify().await
+    } else if must_read {
+        let reading = custody.probe_reads.is_intact(&custody.blobs, file.group, file.blob);
+        let Ok(is_intact) = timeout(read_time, reading).await else { return Ok(ProbedFile::BeingRead) };
+        return Ok(if is_intact? { usable } else { ProbedFile::Unusable });
     } else if read_time.is_zero() {
         Ok(())
     } else {
         timeout(read_time, stored.verify()).await.unwrap_or(Ok(()))
     };
     match verified {
-        Ok(()) => Ok(Some(stored.held().form)),
-        Err(error) if error.is_bad_copy() => Ok(None),
+        Ok(()) => Ok(usable),
+        Err(error) if error.is_bad_copy() => Ok(ProbedFile::Unusable),
         Err(error) => Err(error.into()),
     }
 }

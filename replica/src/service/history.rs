@@ -30,9 +30,11 @@ pub async fn answer(
         HistoryQuery::Source { bucket, key, seq } => {
             reader.undelete_source(bucket, &key, seq).map(|source| HistoryResponse::Source(Box::new(source)))
         }
-        HistoryQuery::Unreadable { blobs, read_ms } => {
+        HistoryQuery::Unreadable { blobs, read_ms, must_read } => {
             let read_time = Duration::from_millis(read_ms.into());
-            Ok(HistoryResponse::Unreadable(probe::unreadable(&handler.custody, group, blobs, read_time).await?))
+            Ok(HistoryResponse::Unreadable(
+                probe::unreadable(&handler.custody, group, blobs, read_time, must_read).await?,
+            ))
         }
     };
     response.map_err(CallError::unavailable)

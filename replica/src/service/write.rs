@@ -59,9 +59,7 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
         // The reserve for blobs stops their entries only if they are on the log's disk.
         Some(NewBody::Blob { .. }) if handler.custody.blobs.separate_dir().is_some() => Some(0),
         // A rewind copies the inline bodies that it restores.
-        None if matches!(&write, Write::Rewind(rewind) | Write::RestrictedRewind(rewind, _) if rewind.steps.iter().any(|step| step.target.is_some())) => {
-            Some(PAGE_INLINE_BYTES)
-        }
+        None if restores_objects(&write) => Some(PAGE_INLINE_BYTES),
         _ => None,
     };
     if let Some(bytes) = logged
@@ -112,6 +110,11 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
         true => Response::WrittenOnce { outcome, ack, unused_blob: false, is_repeat: TrailingField(Some(is_repeat)) },
         false => Response::Written { outcome, ack },
     })
+}
+
+fn restores_objects(write: &Write) -> bool {
+    let (Write::Rewind(rewind) | Write::RestrictedRewind(rewind, _)) = write else { return false };
+    rewind.steps.iter().any(|step| step.target.is_some())
 }
 
 /// Responds to a client's retry with the committed outcome of an earlier attempt, without a log entry.

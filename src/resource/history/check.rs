@@ -17,7 +17,7 @@ use crate::resource::lifecycle::emptying::is_emptying;
 
 pub const UNREADABLE: &str = "no node that is up has the object's data: see `holdfast cluster status`";
 
-/// How long one request lets the nodes verify large files. The remaining ones are only opened.
+/// How long one request waits for the nodes to verify large files.
 const READ_TIME: Duration = Duration::from_secs(1);
 /// The number of blobs in one query.
 const QUERY_BLOBS: usize = 64;
@@ -55,16 +55,27 @@ impl<'a> RestoreCheck<'a> {
     }
 
     /// The blobs that cannot be read. Each comes with the [point](Self::point_of) of its key.
-    pub async fn unreadable(&self, mut open: Vec<(u64, BlobId)>) -> Result<BTreeSet<BlobId>, AdminError> {
+    ///
+    /// With `must_read`, the result is `None` until the nodes have read all of them, which they go on doing.
+    pub async fn unreadable(
+        &self,
+        mut open: Vec<(u64, BlobId)>,
+        must_read: bool,
+    ) -> Result<Option<BTreeSet<BlobId>>, AdminError> {
         let mut unreadable = BTreeSet::new();
+        let mut is_complete = true;
         while let Some(&(point, _)) = open.last() {
             let batch = open.split_off(open.len().saturating_sub(QUERY_BLOBS));
             let blobs = batch.iter().map(|(_, blob)| *blob).collect();
             let read_ms = self.read_until.saturating_duration_since(Instant::now()).as_millis() as u32;
-            let query = HistoryQuery::Unreadable { blobs, read_ms };
+            let query = HistoryQuery::Unreadable { blobs, read_ms, must_read };
             let Some((response, shard)) = ask_shard(self.admin, self.bucket, point, query).await? else { continue };
             let HistoryResponse::Unreadable(found) = response else {
                 return Err(OperationError::UnexpectedResponse.into());
+            };
+            let Some(found) = found else {
+                is_complete = false;
+                continue;
             };
 
             for (point, blob) in batch {
@@ -76,6 +87,6 @@ impl<'a> RestoreCheck<'a> {
                 }
             }
         }
-        Ok(unreadable)
+        Ok(is_complete.then_some(unreadable))
     }
 }

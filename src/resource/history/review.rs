@@ -1,4 +1,4 @@
-//! Decides which steps of a plan are taken. A preview and a rewind share this, so they report the same keys.
+//! Decides which steps of a plan are taken. A preview and a rewind share this.
 
 use holdfast_wire::configuration::Document;
 use holdfast_wire::format::HISTORY_DETAIL_FORMAT;
@@ -48,18 +48,22 @@ impl<'a> PlanReview<'a> {
         Ok(Self { check, tag_uses: tag_uses(bucket.name.as_str(), policies), can_restrict })
     }
 
-    pub async fn steps(&self, plan: RewindPlan) -> Result<Vec<ReviewedStep>, AdminError> {
+    /// Returns `None` while the nodes are reading objects that would replace others. A preview does not wait for that.
+    pub async fn steps(&self, plan: RewindPlan, is_preview: bool) -> Result<Option<Vec<ReviewedStep>>, AdminError> {
         let mut details = plan.details.0.unwrap_or_default();
         details.resize(plan.steps.len(), StepDetail::None);
 
-        let mut blobs = Vec::new();
+        let mut replacing = Vec::new();
+        let mut others = Vec::new();
         for (planned, detail) in plan.steps.iter().zip(&details) {
             if let StepDetail::Restores(object) = detail {
                 let point = self.check.point_of(&planned.step.key);
+                let blobs = if planned.step.current.is_some() && !is_preview { &mut replacing } else { &mut others };
                 blobs.extend(object.blobs.iter().map(|blob| (point, *blob)));
             }
         }
-        let unreadable = self.check.unreadable(blobs).await?;
+        let Some(mut unreadable) = self.check.unreadable(replacing, true).await? else { return Ok(None) };
+        unreadable.extend(self.check.unreadable(others, false).await?.unwrap_or_default());
 
         let reviewed = plan.steps.into_iter().zip(details).map(|(planned, detail)| {
             let verdict = match detail {
@@ -77,7 +81,7 @@ impl<'a> PlanReview<'a> {
             };
             ReviewedStep { planned, verdict }
         });
-        Ok(reviewed.collect())
+        Ok(Some(reviewed.collect()))
     }
 
     fn verdict(&self, planned: &PlannedStep, object: &RestoredObject) -> Result<Option<Restriction>, String> {

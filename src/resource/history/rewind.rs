@@ -186,8 +186,14 @@ pub async fn rewind(
         applied?;
 
         let (mut plan, shard) = page?;
-        cursor.advance(shard, plan.next.take());
-        for reviewed in review.steps(plan).await? {
+        let next = plan.next.take();
+        let Some(steps) = review.steps(plan, mode == RewindMode::Preview).await? else {
+            report.next = Some(cursor.encode());
+            break;
+        };
+
+        cursor.advance(shard, next);
+        for reviewed in steps {
             if mode == RewindMode::Apply && reviewed.verdict.is_ok() {
                 unapplied.push(reviewed);
             } else {

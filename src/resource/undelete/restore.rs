@@ -1,5 +1,7 @@
 //! Checks and restores single keys.
 
+use std::time::Duration;
+
 use futures::{StreamExt, stream};
 use holdfast_wire::condition::{ETags, WriteCondition};
 use holdfast_wire::deleted::Undelete;
@@ -9,6 +11,7 @@ use holdfast_wire::lock::ObjectLock;
 use holdfast_wire::object::{Attributes, Object};
 use holdfast_wire::recovery::UndeleteSource;
 use holdfast_wire::request::{CopyObject, Refusal, Write, WriteOutcome};
+use tokio::time::{Instant, sleep};
 
 use super::{CONCURRENCY, Undeleted, invalid};
 use crate::admin::AdminError;
@@ -18,6 +21,11 @@ use crate::resource::history::check::{RestoreCheck, UNREADABLE};
 
 const OLD_MARKER: &str = "its delete marker is not within a history: name the key to restore it";
 const IN_THE_WAY: &str = "the key has a current object or a newer version: use --replace to overwrite it";
+const BEING_READ: &str = "its data is still being verified: repeat the command for this key in a minute";
+
+/// How long a key waits for the verification of its data. It is below the timeout of a client.
+const READ_WAIT: Duration = Duration::from_secs(8);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Which object of a key is restored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,10 +97,9 @@ impl Restorer<'_> {
         if let Some(reason) = self.check.expiry(key, object.summary.size, &object.detail.tags) {
             return Ok(Err(reason));
         }
-        let point = self.check.point_of(key);
-        let blobs = object.blobs().into_iter().map(|blob| (point, blob)).collect();
-        if !self.check.unreadable(blobs).await?.is_empty() {
-            return Ok(Err(UNREADABLE.to_owned()));
+        let replaces = self.replace && source.current_ms.is_some();
+        if let Some(reason) = self.data_obstacle(key, &object, replaces).await? {
+            return Ok(Err(reason.to_owned()));
         }
 
         let write = if source.is_behind_marker {
@@ -101,6 +108,26 @@ impl Restorer<'_> {
             self.undelete(key, Some(object.summary.seq))
         };
         self.write(key, write).await
+    }
+
+    /// Why the object's data is not known to be readable.
+    async fn data_obstacle(
+        &self,
+        key: &ObjectKey,
+        object: &Object,
+        must_read: bool,
+    ) -> Result<Option<&'static str>, AdminError> {
+        let point = self.check.point_of(key);
+        let blobs: Vec<_> = object.blobs().into_iter().map(|blob| (point, blob)).collect();
+
+        let deadline = Instant::now() + READ_WAIT;
+        while Instant::now() < deadline {
+            if let Some(unreadable) = self.check.unreadable(blobs.clone(), must_read).await? {
+                return Ok((!unreadable.is_empty()).then_some(UNREADABLE));
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        Ok(Some(BEING_READ))
     }
 
     fn undelete(&self, key: &ObjectKey, seq: Option<Seq>) -> Write {

@@ -1,7 +1,9 @@
 //! Applies the steps of a rewind, which [`index::history`](crate::index::history) has planned. Each step is an ordinary
 //! write or delete of its key, so it is recorded, causes an event and removes no locked version.
 
+use holdfast_wire::acl::{Grant, Grantee};
 use holdfast_wire::bucket::Bucket;
+use holdfast_wire::format::HISTORY_DETAIL_FORMAT;
 use holdfast_wire::history::{LEAD_MAX_MS, Rewind, RewindStep};
 use holdfast_wire::id::{BucketId, ObjectKey, Seq};
 use holdfast_wire::object::Object;
@@ -48,23 +50,36 @@ fn apply_step(
     if current.as_ref().map(|object| object.summary.seq) != step.current {
         return Err(Refusal::SourceChanged.into());
     }
-    let source = match step.target {
+    let mut source = match step.target {
         Some(seq) => Some(earlier_object(draft, bucket.id, &step.key, seq)?.ok_or(Refusal::NotKept)?),
         None => None,
     };
 
+    if let Some((source, ObjectAccess { acl, tags })) = source.as_mut().zip(restriction) {
+        source.detail.acl = acl;
+        source.detail.tags = tags;
+    }
+    // A client may have revoked a grant since the plan, which leaves the sequence number as it is.
+    if draft.format() >= HISTORY_DETAIL_FORMAT
+        && source.as_ref().zip(current.as_ref()).is_some_and(|(source, current)| adds_grant(bucket, source, current))
+    {
+        return Err(Refusal::SourceChanged.into());
+    }
+
     history::note(draft, bucket.id, &step.key, current.as_ref(), not_before_ms)?;
     match source {
         Some(mut source) => {
-            if let Some(ObjectAccess { acl, tags }) = restriction {
-                source.detail.acl = acl;
-                source.detail.tags = tags;
-            }
             source.detail.pieces = copy::share(draft, &source.detail.pieces)?;
             undelete::restore(draft, bucket, &step.key, source, current).map(drop)
         }
         None => object::delete_one(draft, bucket, &DeleteKey::current(step.key, Default::default()), false).map(drop),
     }
+}
+
+fn adds_grant(bucket: &Bucket, source: &Object, current: &Object) -> bool {
+    let is_to_owner = |grant: &Grant| matches!(&grant.grantee, Grantee::Owner(name) if *name == source.summary.owner || *name == bucket.owner);
+    let mut grants = source.detail.acl.iter().flat_map(|acl| &acl.0);
+    grants.any(|grant| !is_to_owner(grant) && !ObjectAccess::of(current).includes(grant))
 }
 
 /// A noncurrent version or a retained object.

@@ -4,6 +4,7 @@ mod clock;
 mod model;
 mod quota;
 
+use holdfast_wire::acl::{Acl, Grantee, Permission};
 use holdfast_wire::bucket::BucketState;
 use holdfast_wire::configuration::{BucketChange, Versioning};
 use holdfast_wire::encryption::rewrap::{Rewrap, SealSwap};
@@ -17,7 +18,7 @@ use holdfast_wire::history::{
 use holdfast_wire::lifecycle::{Expiration, Lifecycle, Noncurrent, Rule};
 use holdfast_wire::lock::{BucketLock, DefaultRetention, LockMode, Period};
 use holdfast_wire::recovery::StepDetail;
-use holdfast_wire::request::{DeleteKey, Refusal, RootRefusal, StateConflict, Write, WriteOutcome};
+use holdfast_wire::request::{Amend, Amendment, DeleteKey, Refusal, RootRefusal, StateConflict, Write, WriteOutcome};
 use holdfast_wire::split::SplitGoal;
 use holdfast_wire::usage::{Quota, QuotaShare};
 
@@ -455,4 +456,31 @@ fn the_acl_at_a_time_before_the_finalization_is_unknown() {
         matches!(&details[0], StepDetail::Restores(object) if object.earlier.is_some())
     };
     assert_eq!([before_ms, before_ms + 1].map(is_known), [false, true]);
+}
+
+#[test]
+fn a_grant_that_is_revoked_after_the_plan_does_not_come_back() {
+    let set_acl = |acl: Acl| {
+        Command::Write(Write::Amend(Amend {
+            bucket: BUCKET,
+            key: key("a"),
+            version: None,
+            change: Amendment::Acl(Some(acl)),
+        }))
+    };
+    let public = Acl::default().and(Grantee::Everybody, Permission::Read);
+
+    for (latest, refused) in [(public.clone(), None), (Acl::default(), Some(Refusal::SourceChanged))] {
+        let mut shard = Shard::new(Versioning::Off);
+        shard.finalize();
+        shard.apply(put("a", inline("1")));
+        shard.apply(set_acl(public.clone()));
+        let to_ms = shard.now_ms;
+        shard.apply(put("a", inline("2")));
+        shard.apply(set_acl(public.clone()));
+
+        let steps = plan(&shard.index, to(to_ms)).unwrap();
+        shard.apply(set_acl(latest));
+        assert_eq!(refusals(shard.apply(rewind(steps, shard.now_ms))).pop(), refused);
+    }
 }

@@ -7,8 +7,8 @@ use holdfast_wire::handover::Unverified;
 use super::custody::{A_WHILE, CHILD, SHARD, Stand, body};
 use super::*;
 use crate::custody::descendants::Descendants;
-use crate::custody::proof;
 use crate::custody::wanted::RepairLimits;
+use crate::custody::{probe, proof};
 use crate::file::Files;
 
 /// Only a handover can find damage in this cluster.
@@ -134,4 +134,31 @@ async fn a_rotten_link_of_a_child_is_replaced_before_the_intact_file_of_its_pare
     let proof = proof::unreferenced(&host.handler.custody, &host.group(SHARD).unwrap(), &[stand.blob]).await.unwrap();
     host.blobs().delete(proof).await.unwrap();
     assert!(!stand.has(2, SHARD) && stand.is_intact(2, CHILD));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_large_blob_that_must_be_read_has_no_verdict_until_it_is() {
+    let cluster = Cluster::start(3, NodeConfig { shards: 1, ..without_samples() }).await;
+    let bucket = cluster.create_bucket("bucket").await.id;
+    let intact = cluster.put_blob(bucket, "intact", vec![1; 1_100_003].into()).await;
+    let rotten = cluster.put_blob(bucket, "rotten", vec![2; 1_100_003].into()).await;
+    sleep(A_WHILE).await;
+    let name = rotten.to_string();
+    let path = PathBuf::from(format!("/data/blobs/{SHARD}/{}/{name}", &name[..2]));
+    cluster.disks.iter().for_each(|disk| disk.corrupt(&path, |bytes| bytes[1_100_000] ^= 1).unwrap());
+
+    let host = cluster.host(cluster.leading(SHARD).await);
+    let group = host.group(SHARD).unwrap();
+    let ask =
+        |must_read| probe::unreadable(&host.handler.custody, &group, vec![intact, rotten], Duration::ZERO, must_read);
+    assert_eq!(ask(false).await, Ok(Some(Vec::new())), "opening the files does not reveal the damage");
+
+    // No request leaves time for reading, so the reads must go on between them.
+    for _ in 0..20 {
+        if let Some(unreadable) = ask(true).await.unwrap() {
+            return assert_eq!(unreadable, [rotten]);
+        }
+        sleep(Duration::from_millis(100)).await;
+    }
+    panic!("the files were never read");
 }
