@@ -12,13 +12,15 @@ use super::tag_use::{TagUse, TagUses};
 pub struct AmbiguousTag(String);
 
 pub fn narrowest(object: &RestoredObject, bucket_owner: &str, uses: &TagUses) -> Result<ObjectAccess, AmbiguousTag> {
-    let unrecorded = ObjectAccess::default();
-    let mut states = vec![&object.stored, object.earlier.as_ref().unwrap_or(&unrecorded)];
+    let mut states = vec![&object.stored];
+    states.extend(&object.earlier);
     states.extend(&object.current);
+    // Format 5 did not record what the object had at that time. It then gets nothing that adds access.
+    let is_recorded = object.earlier.is_some();
 
     let is_kept = |grant: &&Grant| {
         matches!(&grant.grantee, Grantee::Owner(name) if *name == object.owner || name == bucket_owner)
-            || states.iter().all(|state| state.includes(grant))
+            || is_recorded && states.iter().all(|state| state.includes(grant))
     };
     let acl = object.stored.acl.as_ref().map(|acl| Acl(acl.0.iter().filter(is_kept).cloned().collect()));
 
@@ -32,9 +34,9 @@ pub fn narrowest(object: &RestoredObject, bucket_owner: &str, uses: &TagUses) ->
         }
         values.dedup();
 
-        let is_agreed = values.len() <= 1 && object.earlier.is_some();
+        let is_agreed = values.len() <= 1;
         match tag_use {
-            TagUse::Opens if !is_agreed => tags.retain(|tag| !is_named(tag)),
+            TagUse::Opens if !is_agreed || !is_recorded => tags.retain(|tag| !is_named(tag)),
             _ if !is_agreed => return Err(AmbiguousTag(name.clone())),
             TagUse::Closes if !tags.iter().any(is_named) => tags.extend(values.concat()),
             _ => {}
@@ -107,7 +109,8 @@ mod tests {
             (TagUse::Closes, Some("a"), "", None, Some("a")),
             (TagUse::Closes, Some(""), "", Some("a"), Some("a")),
             (TagUse::Closes, Some("a"), "b", None, None),
-            (TagUse::Closes, None, "", None, None),
+            (TagUse::Closes, None, "", None, Some("")),
+            (TagUse::Closes, None, "", Some("a"), Some("a")),
             (TagUse::Either, Some("a"), "a", Some("a"), Some("a")),
             (TagUse::Either, Some("a"), "a", Some(""), None),
         ] {
