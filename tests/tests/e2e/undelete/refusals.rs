@@ -101,16 +101,6 @@ async fn nothing_is_restored_to_the_bucket_of_a_deleted_claim() -> Test {
 #[tokio::test]
 async fn a_rewind_makes_nothing_more_public_than_it_was_or_is() -> Test {
     let (site, mut s3) = start(single(1, &[])).await?;
-    // The shards of a new cluster reach its format within a second. Only then do changes have a size, and record ACLs.
-    let mut probes = 0;
-    let has_format = async || {
-        probes += 1;
-        done(&mut s3, put(BUCKET, &format!("probe{probes}"), "")).await.map_err(|error| error.to_string())?;
-        let history = site.admin("/v1/buckets/bkt/history").await?;
-        if history["bytes"] == 0 { Err(history.to_string()) } else { Ok(()) }
-    };
-    wait::until("the shard to be raised", SETTLES_WITHIN, has_format).await?;
-
     let statement = json!({
         "Effect": "Allow", "Principal": "*", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::bkt/*",
         "Condition": { "StringEquals": { "s3:ExistingObjectTag/public": "yes" } },
