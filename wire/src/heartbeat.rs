@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::balance::FailureDomain;
 use crate::id::{ClusterId, GroupId, NodeId};
 use crate::placement::ShardMap;
+use crate::pressure::Pressure;
 use crate::shared_list::SharedList;
 
 /// A node as the cluster knows it.
@@ -76,6 +77,9 @@ pub struct Load {
     /// `None` if the node has written no blobs lately, or has an older release. Sent in a heartbeat's trailer.
     #[serde(skip)]
     pub blob_writes: Option<WriteLoad>,
+    /// `None` for older releases. Sent at the end of a heartbeat's trailer.
+    #[serde(skip)]
+    pub pressure: Option<Pressure>,
 }
 
 /// A disk whose [`Load::sync_us`] is this high may be about to count as hung. Even a slow one is better.
@@ -149,7 +153,7 @@ pub struct Heartbeat {
     /// releases.
     #[serde(skip)]
     pub cluster_format: Option<u8>,
-    /// The node's failure domain, if it names a machine. Sent last, so it is `None` for older releases.
+    /// The node's failure domain, if it names a machine. Sent next, so it is `None` for older releases.
     #[serde(skip)]
     pub domain: Option<FailureDomain>,
 }

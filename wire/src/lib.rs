@@ -41,6 +41,7 @@ pub mod migration;
 pub mod object;
 pub mod placement;
 pub mod planted;
+pub mod pressure;
 pub mod protocol_versions;
 pub mod race;
 pub mod recovery;

@@ -7,6 +7,7 @@
 
 mod holders;
 mod link;
+mod pressure;
 mod shards;
 mod slow_voters;
 pub mod time;

@@ -3,7 +3,7 @@
 //! ```text
 //! length u32 LE | heartbeat | full | layout unchanged | custody | applied hashes | durable marks | may bootstrap
 //!               | quiescent groups | takes fragments | unreadable blobs | build | index disk
-//!               | takes unhashed | file findings | cluster format | blob writes | failure domain
+//!               | takes unhashed | file findings | cluster format | blob writes | failure domain | pressure
 //! ```
 //! All but the length is postcard. Older releases end a record after the heartbeat or after `layout unchanged`, and
 //! ignore what follows.
@@ -30,6 +30,7 @@ use super::heartbeat_changes::Baseline;
 use crate::heartbeat::{AppliedHash, DurableMark, Heartbeat, Layout, Load};
 use crate::service::Body;
 use crate::shared_list::SharedList;
+use crate::trailing::OmittedField;
 
 /// The path of heartbeats.
 pub const HEARTBEATS: &str = "/heartbeats";
@@ -91,6 +92,7 @@ pub fn serve_heartbeats(head: &[u8], heartbeats: BoxStream<'static, Heartbeat>) 
             heartbeat.cluster_format,
             heartbeat.load.blob_writes,
             &heartbeat.domain,
+            OmittedField(heartbeat.load.pressure),
         ));
         Ok([&((changes.len() + record.len()) as u32).to_le_bytes()[..], &changes, &record].concat().into())
     });
@@ -157,7 +159,8 @@ fn read_heartbeat(record: &[u8], before: Option<Arc<Layout>>) -> Option<Heartbea
     let (files, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
     let (cluster_format, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
     let (blob_writes, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
-    let domain = postcard::from_bytes(rest).unwrap_or_default();
+    let (domain, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
+    let pressure = postcard::from_bytes(rest).unwrap_or_default();
     let layout = if layout_unchanged { before? } else { heartbeat.layout };
     Some(Heartbeat {
         full,
@@ -173,7 +176,7 @@ fn read_heartbeat(record: &[u8], before: Option<Arc<Layout>>) -> Option<Heartbea
         files,
         cluster_format,
         domain,
-        load: Load { index_disk, blob_writes, ..heartbeat.load },
+        load: Load { index_disk, blob_writes, pressure, ..heartbeat.load },
         layout,
         ..heartbeat
     })
