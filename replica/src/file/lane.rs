@@ -8,6 +8,8 @@ use parking_lot::Mutex;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::oneshot;
 
+use super::simulated::{SimulatedLane, after_io};
+
 /// One piece of work on a lane.
 pub type LaneJob = Box<dyn FnOnce() + Send>;
 
@@ -56,7 +58,8 @@ pub struct Lane(LaneKind);
 #[derive(Clone)]
 enum LaneKind {
     Queued(mpsc::Sender<LaneJob>),
-    Inline(HeldJobs),
+    Inline,
+    Simulated(Arc<SimulatedLane>),
 }
 
 impl Lane {
@@ -70,30 +73,38 @@ impl Lane {
 
     /// A lane that runs its work immediately on the calling thread, for single-threaded simulations.
     pub fn inline() -> Self {
-        Self::holdable(HeldJobs::default())
+        Self(LaneKind::Inline)
     }
 
-    /// An inline lane whose work waits while `held` is set.
-    pub(super) fn holdable(held: HeldJobs) -> Self {
-        Self(LaneKind::Inline(held))
+    pub(super) fn simulated(lane: SimulatedLane) -> Self {
+        Self(LaneKind::Simulated(Arc::new(lane)))
     }
 
-    /// A lane whose work is run by the receiver of `jobs`: for simulations in which disks take time.
+    /// A lane whose work is run by the receiver of `jobs`: for tests that decide when each job runs.
     pub fn queued(jobs: mpsc::Sender<LaneJob>) -> Self {
         Self(LaneKind::Queued(jobs))
     }
 
     /// Runs `work` after all previously submitted work. Dropping the future does not stop the work.
     pub async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
-        if matches!(&self.0, LaneKind::Inline(held) if held.lock().is_none()) {
+        if matches!(&self.0, LaneKind::Simulated(lane) if lane.is_inline()) || matches!(self.0, LaneKind::Inline) {
             return work();
         }
+
         let (done, result) = oneshot::channel();
-        let job = Box::new(move || drop(done.send(work())));
+        self.submit(Box::new(move || {
+            let output = work();
+            after_io(move || drop(done.send(output)));
+        }));
+        result.await.expect("work on a lane does not panic")
+    }
+
+    /// As [`run`](Self::run), without waiting. An inline lane runs the job before it returns.
+    pub fn submit(&self, job: LaneJob) {
         match &self.0 {
             LaneKind::Queued(jobs) => jobs.send(job).expect("the lane's thread lives as long as the lane"),
-            LaneKind::Inline(held) => held.lock().get_or_insert_default().push(job),
+            LaneKind::Inline => job(),
+            LaneKind::Simulated(lane) => lane.submit(job),
         }
-        result.await.expect("work on a lane does not panic")
     }
 }

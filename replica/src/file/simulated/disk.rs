@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use holdfast_wire::seam::Clock;
 
-use super::{IoFault, PowerCut, SECTOR};
+use super::{DiskSpeed, IoFault, PowerCut, SECTOR};
 
 #[derive(Clone)]
 pub(super) struct Disk {
@@ -31,6 +31,11 @@ pub(super) struct Disk {
     pub(super) failing_mount: Option<PathBuf>,
     pub(super) capacity: u64,
     pub(super) clock: Option<Arc<dyn Clock>>,
+    pub(super) speed: DiskSpeed,
+    /// Set while a job runs whose final sync takes effect later.
+    pub(super) defers_syncs: bool,
+    /// The inode that this job has synced, if it has changed nothing since.
+    pub(super) deferred_sync: Option<u64>,
 }
 
 #[derive(Clone, Default)]
@@ -104,8 +109,23 @@ impl Disk {
         z ^ (z >> 31)
     }
 
+    pub(super) fn make_durable(&mut self, inode: u64) {
+        let Some(inode) = self.inodes.get_mut(&inode) else { return };
+        for change in std::mem::take(&mut inode.pending) {
+            match change {
+                Change::Write(offset, bytes) => write_at(Arc::make_mut(&mut inode.durable), offset, &bytes),
+                Change::Len(len) => set_len(Arc::make_mut(&mut inode.durable), len),
+            }
+        }
+    }
+
     /// Counts one call that changes something.
     pub(super) fn operation(&mut self, fault: Option<IoFault>) -> io::Result<()> {
+        // A change must not reach the disk ahead of a sync that has returned before it.
+        if let Some(inode) = self.deferred_sync.take() {
+            self.make_durable(inode);
+        }
+
         if self.crashed {
             return Err(crashed());
         }

@@ -1,7 +1,6 @@
 //! A disk that hangs. A simulation has one thread and cannot block in a call, so the disk holds back the work of lanes.
 
 use super::SimulatedFiles;
-use crate::file::Lane;
 use crate::file::lane::HeldJobs;
 
 /// Which calls hang.
@@ -21,13 +20,13 @@ pub(super) struct HeldLanes {
 }
 
 impl HeldLanes {
-    pub fn lane(&self, name: &str) -> Lane {
-        let jobs = match name.trim_end_matches(|letter: char| letter == '-' || letter.is_ascii_digit()) {
+    pub fn of_kind(&self, kind: &str) -> HeldJobs {
+        let jobs = match kind {
             "blob-read" | "blob-code" | "log-read" => &self.reading,
             "blob-write" | "blob-sync" | "log" | "log-files" | "index-sync" => &self.writing,
             _ => &self.mixed,
         };
-        Lane::holdable(jobs.clone())
+        jobs.clone()
     }
 
     fn all(&self) -> [&HeldJobs; 3] {

@@ -4,8 +4,11 @@
 //! the rest or keeps a random part of it. Every run from the same seed and with the same calls is the same.
 
 mod disk;
+mod handle;
 mod hang;
 mod mounts;
+mod speed;
+mod timed;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -15,9 +18,14 @@ use std::sync::Arc;
 use holdfast_wire::seam::Clock;
 use parking_lot::{Mutex, MutexGuard};
 
-use self::disk::{Change, Dir, Disk, Inode, crashed, eio, not_found, set_len, split, write_at};
+use self::disk::{Dir, Disk, Inode, crashed, not_found, split};
+use self::handle::SimulatedFile;
 pub use self::hang::DiskHang;
 use self::hang::HeldLanes;
+use self::speed::DeviceQueue;
+pub use self::speed::DiskSpeed;
+use self::timed::{JobStep, record};
+pub use self::timed::{SimulatedLane, after_io};
 use super::{DirEntry, DiskSpace, File, FileStat, Files, Lane, OpenMode};
 
 /// Torn writes are torn at multiples of this many bytes.
@@ -52,6 +60,8 @@ pub struct SimulatedFiles {
     /// For a process's handle, the number of power cuts at the time it was created.
     life: Option<u64>,
     lanes: HeldLanes,
+    /// Each process has its own, because it has its own clock.
+    queue: Arc<Mutex<DeviceQueue>>,
 }
 
 impl SimulatedFiles {
@@ -76,8 +86,11 @@ impl SimulatedFiles {
             failing_mount: None,
             capacity: 1 << 40,
             clock: None,
+            speed: DiskSpeed::INSTANT,
+            defers_syncs: false,
+            deferred_sync: None,
         };
-        Self { disk: Arc::new(Mutex::new(disk)), life: None, lanes: HeldLanes::default() }
+        Self { disk: Arc::new(Mutex::new(disk)), life: None, lanes: HeldLanes::default(), queue: Arc::default() }
     }
 
     /// Uses `clock` for modification times. Without a clock, the operation count is used instead.
@@ -88,7 +101,12 @@ impl SimulatedFiles {
 
     /// A handle for a process that runs until the next power cut, after which its calls fail.
     pub fn process(&self) -> Self {
-        Self { disk: self.disk.clone(), life: Some(self.disk.lock().life), lanes: self.lanes.clone() }
+        Self {
+            disk: self.disk.clone(),
+            life: Some(self.disk.lock().life),
+            lanes: self.lanes.clone(),
+            queue: Arc::default(),
+        }
     }
 
     fn lock(&self) -> io::Result<MutexGuard<'_, Disk>> {
@@ -143,7 +161,7 @@ impl SimulatedFiles {
     pub fn fork(&self) -> Self {
         let mut disk = self.disk.lock().clone();
         disk.inodes.values_mut().for_each(|inode| inode.open = 0);
-        Self { disk: Arc::new(Mutex::new(disk)), life: None, lanes: HeldLanes::default() }
+        Self { disk: Arc::new(Mutex::new(disk)), life: None, lanes: HeldLanes::default(), queue: Arc::default() }
     }
 
     /// The total size of all files in bytes.
@@ -349,6 +367,7 @@ impl Files for SimulatedFiles {
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
         let mut disk = self.lock()?;
         disk.operation(Some(IoFault::Sync))?;
+        record(JobStep::Sync);
         let dir = disk.dir(path)?;
         dir.durable.clone_from(&dir.current);
         dir.pending.clear();
@@ -359,6 +378,7 @@ impl Files for SimulatedFiles {
     fn sync_tree(&self, path: &Path) -> io::Result<()> {
         let mut disk = self.lock()?;
         disk.operation(Some(IoFault::Sync))?;
+        record(JobStep::Sync);
         disk.dir(path)?;
         for (_, dir) in disk.dirs.iter_mut().filter(|(below, dir)| !dir.pending.is_empty() && below.starts_with(path)) {
             dir.durable.clone_from(&dir.current);
@@ -380,114 +400,7 @@ impl Files for SimulatedFiles {
     }
 
     fn lane(&self, name: &str) -> Lane {
-        self.lanes.lane(name)
-    }
-}
-
-struct SimulatedFile {
-    disk: Arc<Mutex<Disk>>,
-    inode: u64,
-    life: u64,
-    writes: bool,
-}
-
-impl Drop for SimulatedFile {
-    fn drop(&mut self) {
-        let mut disk = self.disk.lock();
-        if disk.life == self.life
-            && let Some(inode) = disk.inodes.get_mut(&self.inode)
-        {
-            inode.open -= 1;
-        }
-    }
-}
-
-impl SimulatedFile {
-    fn with<T>(&self, work: impl FnOnce(&mut Disk) -> io::Result<T>) -> io::Result<T> {
-        let mut disk = self.disk.lock();
-        if disk.life != self.life {
-            return Err(crashed());
-        }
-        work(&mut disk)
-    }
-
-    fn change(&self, end: impl FnOnce(&Inode) -> u64, change: Change) -> io::Result<()> {
-        self.with(|disk| {
-            if !self.writes {
-                return Err(io::ErrorKind::PermissionDenied.into());
-            }
-            disk.operation(Some(IoFault::Write))?;
-            disk.grow(self.inode, end(&disk.inodes[&self.inode]))?;
-            let modified = disk.clock.as_ref().map_or(disk.operations, |clock| clock.unix_millis());
-            let inode = disk.inodes.get_mut(&self.inode).expect("open files have inodes");
-            (inode.modified, inode.uncorrupted) = (modified, None);
-            inode.cached = None;
-            match &change {
-                Change::Write(offset, bytes) => write_at(Arc::make_mut(&mut inode.current), *offset, bytes),
-                Change::Len(len) => set_len(Arc::make_mut(&mut inode.current), *len),
-            }
-            inode.pending.push(change);
-            Ok(())
-        })
-    }
-}
-
-impl File for SimulatedFile {
-    fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
-        self.with(|disk| {
-            disk.fault(Some(IoFault::Read))?;
-            if disk.latent.contains(&self.inode) {
-                return Err(eio());
-            }
-            let inode = &disk.inodes[&self.inode];
-            let bytes = inode.cached.as_ref().unwrap_or(&inode.current);
-            let rest = bytes.get(offset as usize..).unwrap_or_default();
-            let count = rest.len().min(buffer.len());
-            buffer[..count].copy_from_slice(&rest[..count]);
-            Ok(count)
-        })
-    }
-
-    fn write_all_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
-        self.change(|_| offset + bytes.len() as u64, Change::Write(offset, bytes.into()))
-    }
-
-    fn sync_data(&self) -> io::Result<()> {
-        self.with(|disk| {
-            disk.operation(Some(IoFault::Sync))?;
-            disk.check_mount(self.inode)?;
-            let inode = disk.inodes.get_mut(&self.inode).expect("open files have inodes");
-            for change in std::mem::take(&mut inode.pending) {
-                match change {
-                    Change::Write(offset, bytes) => write_at(Arc::make_mut(&mut inode.durable), offset, &bytes),
-                    Change::Len(len) => set_len(Arc::make_mut(&mut inode.durable), len),
-                }
-            }
-            Ok(())
-        })
-    }
-
-    fn set_len(&self, len: u64) -> io::Result<()> {
-        self.change(|_| len, Change::Len(len))
-    }
-
-    fn forget_cached(&self) -> io::Result<()> {
-        self.with(|disk| {
-            disk.inodes.get_mut(&self.inode).expect("open files have inodes").cached = None;
-            Ok(())
-        })
-    }
-
-    fn has_name(&self, path: &Path) -> io::Result<bool> {
-        let (dir, name) = split(path)?;
-        self.with(|disk| Ok(disk.dirs.get(&dir).and_then(|dir| dir.current.get(&name)) == Some(&self.inode)))
-    }
-
-    fn len(&self) -> io::Result<u64> {
-        self.with(|disk| {
-            disk.fault(None)?;
-            Ok(disk.inodes[&self.inode].current.len() as u64)
-        })
+        Lane::simulated(SimulatedLane::new(self, name))
     }
 }
 
