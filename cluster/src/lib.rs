@@ -9,6 +9,7 @@ pub mod hedge;
 pub mod identity_copy;
 pub mod membership;
 pub mod router;
+pub mod shortage;
 pub mod worker;
 
 #[cfg(test)]

@@ -15,6 +15,7 @@ pub struct Pressure {
     pub backlog: DiskBacklog,
     /// The resource that makes this node much slower than its peers.
     pub slow: Option<Resource>,
+    pub waits: Waits,
 }
 
 /// The work that waits for a node's disks.
@@ -26,6 +27,38 @@ pub struct DiskBacklog {
     pub cost_per_second: u64,
     /// For how long work has been pending without any of it completing.
     pub stalled_ms: u32,
+}
+
+/// How long a node waits for each [`Resource`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Waits {
+    /// The disk of the log and the index.
+    pub data_disk: DiskCalls,
+    /// The disk of the blobs, if it is another.
+    pub blob_disk: Option<DiskCalls>,
+    /// How much longer a test message to another node takes than the distance explains.
+    pub network_ms: u32,
+    /// How long a thread that wakes up waits for a processor.
+    pub cpu_ms: u32,
+    /// The processor time that the node may use, in thousandths of a core.
+    pub cpu_limit_millis: u32,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DiskCalls {
+    pub writes: CallLoad,
+    pub reads: CallLoad,
+}
+
+/// The calls of one kind to one disk.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CallLoad {
+    /// The duration of a call, or the delay of the queue in front of the disk if that is longer.
+    pub wait_ms: u32,
+    /// The milliseconds of each second in which a call was pending.
+    pub busy_ms: u32,
+    /// The KiB that were transferred in a second, plus a fixed amount for each sync or read.
+    pub work: u32,
 }
 
 /// What a node can be short of.
