@@ -5,11 +5,11 @@ import base64
 import contextlib
 import functools
 import hashlib
-import re
 import socket
 import struct
 from collections.abc import Awaitable, Callable
 
+from harness.raw import read_response
 from server import MIB, Server
 
 Key = tuple[str, str]
@@ -29,24 +29,6 @@ def request(server: Server, key: Key, method: str, target: str, body: bytes = b"
     signed = {name: value for name, value in more.items() if name.startswith("x-amz-")}
     headers = {**server.signed(method, target, body, key=key, more=signed), **more, "content-length": len(body)}
     return server.head("s3", method, target, headers) + body
-
-
-async def read_response(reader: asyncio.StreamReader) -> int:
-    """Reads a response to its end, and returns its status."""
-    head = (await reader.readuntil(b"\r\n\r\n")).lower()
-    if b"transfer-encoding: chunked" in head:
-        while size := int(await reader.readline(), 16):
-            await reader.readexactly(size + 2)
-        await reader.readline()
-    elif length := re.search(rb"content-length: (\d+)", head):
-        # Collecting a large body in one buffer would take longer than the server needs to send it.
-        left = int(length[1])
-        while left:
-            piece = await reader.read(left)
-            if not piece:
-                raise asyncio.IncompleteReadError(b"", left)
-            left -= len(piece)
-    return int(head[9:12])
 
 
 def in_a_loop(*requests: bytes, pause: float = 0, continues: Continues = lambda _: True) -> Client:

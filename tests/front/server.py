@@ -1,18 +1,17 @@
 """One server with every HTTP listener on loopback, and raw clients for them."""
 
 import hashlib
-import hmac
 import http.client
 import json
 import re
 import socket
 import subprocess
 import tempfile
-import time
 from pathlib import Path
 
 from harness.ports import free_ports
 from harness.processes import Process, environment
+from harness.raw import sign
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 ROOT = ("front-root", "front-root-secret-key")
@@ -84,17 +83,8 @@ class Server:
 
     def signed(self, method, target, body=b"", region="us-east-1", key=ROOT, service="s3", more={}):
         """The headers of a SigV4 signature, which also covers `more`. `target` must be in canonical form."""
-        stamp, digest = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime()), hashlib.sha256(body).hexdigest()
-        headers = {"host": self.address("s3"), "x-amz-content-sha256": digest, "x-amz-date": stamp}
-        headers = dict(sorted({**headers, **more}.items()))
-        path, _, query = target.partition("?")
-        lines, names = "".join(f"{name}:{value}\n" for name, value in headers.items()), ";".join(headers)
-        canonical = hashlib.sha256("\n".join([method, path, query, lines, names, digest]).encode()).hexdigest()
-        scope, mac = f"{stamp[:8]}/{region}/{service}/aws4_request", f"AWS4{key[1]}".encode()
-        for text in [*scope.split("/"), f"AWS4-HMAC-SHA256\n{stamp}\n{scope}\n{canonical}"]:
-            mac = hmac.digest(mac, text.encode(), "sha256")
-        signature = f"Credential={key[0]}/{scope}, SignedHeaders={names}, Signature={mac.hex()}"
-        return {**headers, "Authorization": f"AWS4-HMAC-SHA256 {signature}"}
+        headers = {"host": self.address("s3"), "x-amz-content-sha256": hashlib.sha256(body).hexdigest(), **more}
+        return sign(key, method, target, headers, region, service)
 
     def headers(self, listener, more):
         """`more`, with the headers without which the listener refuses every request."""

@@ -5,7 +5,7 @@ import urllib.request
 
 from harness.processes import environment, run
 from harness.waiting import NotYet
-from lab import seconds_until
+from harness.lab import seconds_until
 
 ROOT = ("machines-root", "machines-root-secret-key")
 TOKEN = "machines-admin-token-0123456789"

@@ -9,9 +9,9 @@ import os
 import time
 from pathlib import Path
 
-import lab
+from harness import lab
 from cluster import ROOT, Cluster, is_coded, is_ok, is_whole
-from lab import MIB, Machine
+from harness.lab import MIB, Machine
 from load import Load, Objects
 
 DISK, SMALL_DISK = 2048 * MIB, 384 * MIB

@@ -8,10 +8,10 @@ import argparse
 import time
 from pathlib import Path
 
-import lab
+from harness import lab
 from cluster import DIRECT, ROOT, Cluster, is_coded, is_ok
 from harness.processes import environment
-from lab import MIB, Machine
+from harness.lab import MIB, Machine
 from load import BUCKET, Objects
 
 DISK = 2048 * MIB

@@ -1,0 +1,177 @@
+"""Slow is not dead: three nodes keep working on overloaded disks, with slow syncs, and beside a slow node.
+
+The disks are so slow that even an unoptimized program waits for them, and not for the CPU.
+"""
+
+import argparse
+import sys
+import time
+import traceback
+from pathlib import Path
+
+from harness import lab
+from harness.lab import Machine
+from harness.waiting import until
+from load import KIB, OK, Figures, Load, Request, downloads, send_all, uploads
+from stores import Holdfast, Status, sentences
+
+SMALL = uploads(KIB)
+LARGE = uploads(96 * KIB)
+
+
+def terms(status: Status) -> list[int]:
+    return [group["term"] for group in status["groups"]]
+
+
+def groups_led(status: Status, machine: Machine) -> int:
+    node = next(node for node in status["nodes"] if node["name"] == machine.name)
+    return sum(group["leader"] == node["id"] for group in status["groups"])
+
+
+def busiest_leader(store: Holdfast) -> Machine:
+    status = store.status()
+    return max(store.machines, key=lambda machine: groups_led(status, machine))
+
+
+def slow_nodes(status: Status) -> dict[str, str]:
+    return {node["name"]: node["slow"] for node in status["nodes"] if node.get("slow")}
+
+
+def measure(what: str, load: Load, seconds: float) -> Figures:
+    figures = load.measure(seconds)
+    print(f"  {what}: {figures}", flush=True)
+    return figures
+
+
+def is_hardly_slower(now: Figures, healthy: Figures) -> bool:
+    return now.median is not None and now.median <= 2 * healthy.median + 0.1
+
+
+def assert_none_failed(*loads: Load) -> None:
+    for load in loads:
+        outcomes = load.finish()
+        assert set(outcomes) == {OK}, f"requests have failed: {outcomes}"
+
+
+def assert_all_ready(store: Holdfast) -> None:
+    for machine in store.machines:
+        store.get(9002, "/health/ready", machine)
+
+
+def overload(store: Holdfast) -> None:
+    """Five times the disks' capacity arrives for 40 seconds."""
+    store.limit(bytes_per_second=(300 if store.erasure else 512) * KIB)
+    with Load(store.addresses, LARGE, rate=2) as load:
+        healthy = measure("light load", load, 5)
+    with Load(store.addresses, LARGE, clients=6) as load:
+        time.sleep(3)
+        best = measure("six clients", load, 12)
+        assert_none_failed(load)
+    terms_before = terms(store.status())
+
+    with Load(store.addresses, downloads(store.samples), rate=2) as reads:
+        with Load(store.addresses, LARGE, rate=5 * best.rate) as flood:
+            time.sleep(10)
+            overloaded = measure("overload", flood, 30)
+            assert overloaded.rate >= 0.8 * best.rate, "the overload has lowered the rate"
+            assert set(overloaded.failures) == {"503"}, "the excess must get 503"
+
+            status = store.status()
+            assert "the cluster is overloaded (disk writes)" in sentences(status), sentences(status)
+            assert "disk_writes" not in slow_nodes(status).values(), sentences(status)
+            assert 'holdfast_cluster_overloaded{resource="disk_writes"} 1' in store.metrics()
+            assert_all_ready(store)
+
+        with Load(store.addresses, LARGE, rate=2) as load:
+            until("latency is normal", lambda: is_hardly_slower(measure("afterwards", load, 5), healthy), 30)
+            assert_none_failed(load, reads)
+    assert terms(store.status()) == terms_before, "the overload has caused an election"
+
+    store.limit()
+    store.until(
+        "the overload has ended", 60, lambda now: now["health"] == "ok" and "(disk writes)" not in sentences(now)
+    )
+    acknowledged = [Request("GET", call.path) for call in flood.calls if call.outcome == OK]
+    assert send_all(store.addresses[0], acknowledged) == {OK}, "an acknowledged object cannot be read"
+
+
+def slow_syncs(store: Holdfast) -> None:
+    """Every sync takes a second, and then a leader dies."""
+    for machine in store.machines:
+        store.command("fault", "slow-disk", machine.name, "--ms", "1000")
+    terms_before = terms(store.status())
+
+    with (
+        Load(store.addresses, SMALL, rate=3) as writes,
+        Load(store.addresses, downloads(store.samples), rate=3) as reads,
+    ):
+        figures = measure("small uploads", writes, 20)
+        status = store.status()
+        assert_none_failed(writes, reads)
+    assert 1 <= figures.median <= 5, "a small upload takes between one and five syncs"
+    assert terms(status) == terms_before, "slow syncs have caused an election"
+    assert "disk_writes" not in slow_nodes(status).values(), sentences(status)
+
+    dead = busiest_leader(store)
+    dead.cut_power()
+    store.until(
+        "every group has a live leader after two seconds and ten syncs",
+        12,
+        lambda now: groups_led(now, dead) == 0 and all(group["leader"] for group in now["groups"]),
+    )
+
+
+def slow_node(store: Holdfast) -> None:
+    """One disk can write only a quarter of what arrives."""
+    slow = busiest_leader(store)
+    others = [address for address in store.addresses if address != slow.address]
+
+    with Load(others, LARGE, rate=4) as load:
+        healthy = measure("healthy", load, 8)
+        store.throttles[slow].limit(bytes_per_second=100 * KIB)
+        time.sleep(15)
+        assert is_hardly_slower(measure("beside a slow node", load, 10), healthy), "clients wait for the slow node"
+
+        status = store.until("the health shows the slow node", 30, lambda now: now["health"] == "degraded")
+        assert groups_led(status, slow) == 0, sentences(status)
+        assert slow_nodes(status) == {slow.name: "disk_writes"}, sentences(status)
+        assert f"node {slow.name} is slow (disk writes)" in sentences(status), sentences(status)
+        assert "overloaded (disk writes)" not in sentences(status), sentences(status)
+        assert f'holdfast_node_slow{{node="{slow.name}",resource="disk_writes"}} 1' in store.metrics()
+        assert_all_ready(store)
+        assert_none_failed(load)
+
+    store.limit()
+    store.until("the node has recovered", 90, lambda now: now["health"] == "ok" and not slow_nodes(now))
+
+
+SCENARIOS = {"copies": overload, "fragments": overload, "slow-syncs": slow_syncs, "slow-node": slow_node}
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("binary", type=Path)
+    parser.add_argument("--only", nargs="+", choices=SCENARIOS, default=list(SCENARIOS))
+    parser.add_argument("--keep", type=Path, metavar="FOLDER", help="copy the servers' logs there")
+    arguments = parser.parse_args()
+    lab.isolate()
+
+    failed = []
+    with lab.workspace(arguments.keep) as folder:
+        for name in arguments.only:
+            print(name, flush=True)
+            store = Holdfast(arguments.binary, folder, erasure=name == "fragments", faults=True)
+            try:
+                with store.running():
+                    SCENARIOS[name](store)
+            except AssertionError:
+                traceback.print_exc()
+                failed.append(name)
+
+    if failed:
+        sys.exit(f"failed: {', '.join(failed)}")
+    print(f"passed: {', '.join(arguments.only)}")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,51 @@
+"""Limits the requests and bytes of a disk as a cloud does, with cgroup v1 or v2.
+
+Reads and writes each get the whole limit. The file system's journal is exempt, and with v1 also background writeback.
+"""
+
+import os
+from pathlib import Path
+
+from harness.lab import Disk, unsupported
+
+V2 = Path("/sys/fs/cgroup")
+V1 = V2 / "blkio"
+
+
+class Throttle:
+    """A cgroup for the processes that use one disk. It has no limits at first."""
+
+    def __init__(self, disk: Disk) -> None:
+        number = disk.path.stat().st_dev
+        self.device = f"{os.major(number)}:{os.minor(number)}"
+        self.is_v1 = V1.is_dir()
+        # No concurrent run has this device, and a later run reuses what a killed one has left.
+        self.cgroup = (V1 if self.is_v1 else V2) / f"holdfast-test-{number}"
+
+        try:
+            if not self.is_v1:
+                with (V2 / "cgroup.subtree_control").open("r+") as controllers:
+                    controllers.write("+io")
+            self.cgroup.mkdir(exist_ok=True)
+            self.limit()
+        except OSError as error:
+            unsupported(f"This test needs the cgroup controller blkio (v1) or io (v2): {error}")
+
+    def inside(self) -> list[str]:
+        """The prefix that runs a command in the cgroup."""
+        return ["sh", "-c", 'echo $$ >"$0" && exec "$@"', str(self.cgroup / "cgroup.procs")]
+
+    def limit(self, iops: int | None = None, bytes_per_second: int | None = None) -> None:
+        """Replaces both limits."""
+        for direction in ("read", "write"):
+            for unit, limit in (("iops", iops), ("bps", bytes_per_second)):
+                if self.is_v1:
+                    file = f"blkio.throttle.{direction}_{unit}_device"
+                    rule = str(limit or 0)
+                else:
+                    file = "io.max"
+                    rule = f"{direction[0]}{unit}={limit or 'max'}"
+                (self.cgroup / file).write_text(f"{self.device} {rule}")
+
+    def remove(self) -> None:
+        self.cgroup.rmdir()
