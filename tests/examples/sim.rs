@@ -70,6 +70,12 @@ struct Arguments {
     /// Use erasure coding where there are three voters or more; by default in the seeds 20 to 39, 60 to 79, and so on
     #[arg(long, value_name = "true|false", conflicts_with = "old_leaders")]
     erasure: Option<bool>,
+    /// Let disks take no time unless a fault throttles them, to see whether a failure depends on that
+    #[arg(long)]
+    instant_disks: bool,
+    /// Print the log of a single run, with a filter such as `warn,holdfast_replica=debug`
+    #[arg(long, value_name = "FILTER")]
+    log: Option<String>,
     /// File to write the trace to
     #[arg(long)]
     trace: Option<std::path::PathBuf>,
@@ -104,6 +110,13 @@ fn main() -> ExitCode {
     if let Err(error) = setrlimit(Resource::Cpu, limit) {
         eprintln!("sim: failed to limit CPU time: {error}");
     }
+    if let Some(filter) = arguments.log.clone() {
+        // Hash maps that are created on this thread would change the seeds of those in the run.
+        let start = move || {
+            tracing_subscriber::fmt().with_env_filter(format!("error,{filter}")).without_time().with_ansi(false).init()
+        };
+        std::thread::spawn(start).join().expect("no other subscriber is set");
+    }
     ENTROPY.store(arguments.seed, Ordering::Relaxed);
     let options = Options {
         scenario: scenarios[0],
@@ -111,6 +124,7 @@ fn main() -> ExitCode {
         safety: Duration::from_secs(arguments.safety),
         nodes: arguments.nodes,
         shards: 2,
+        instant_disks: arguments.instant_disks,
         demand: if arguments.old_leaders { CopyRequirement::LastCopy } else { CopyRequirement::Majority },
         // Older releases have no erasure coding.
         erasure: arguments.erasure.unwrap_or(is_coded_seed(arguments.seed) && !arguments.old_leaders),
@@ -147,6 +161,7 @@ fn many(arguments: &Arguments, scenarios: &[Scenario]) -> ExitCode {
                 .args(["--planted", &arguments.planted])
                 .args(["--safety", &arguments.safety.to_string(), "--nodes", &arguments.nodes.to_string()])
                 .args(arguments.old_leaders.then_some("--old-leaders"))
+                .args(arguments.instant_disks.then_some("--instant-disks"))
                 .args(arguments.erasure.map(|erasure| format!("--erasure={erasure}")))
                 .status();
             runs += 1;

@@ -4,9 +4,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, mpsc};
 
-use holdfast_replica::file::{DirEntry, DiskSpace, File, FileStat, Files, Lane, LaneJob, OpenMode, SimulatedFiles};
+use holdfast_replica::file::{
+    DirEntry, DiskSpace, DiskSpeed, File, FileStat, Files, Lane, LaneJob, OpenMode, SimulatedFiles,
+};
 use holdfast_wire::id::{BlobId, GroupId};
 use parking_lot::Mutex;
+
+use super::setup::Setup;
 
 /// A blob file at the moment at which it got its name.
 pub struct NamedFile {
@@ -20,9 +24,15 @@ pub struct NamedFile {
     pub replaces: bool,
 }
 
-/// A machine's storage device. It syncs one blob at a time.
+/// A machine's storage device. It passes the syncs of blobs to the disk one at a time, so that blobs can lag far behind
+/// the log.
 pub struct Device {
-    /// The time to sync one blob, in milliseconds.
+    /// The speed of the disk while a process runs.
+    speed: DiskSpeed,
+    /// The disk as the running process sees it.
+    attached: Option<SimulatedFiles>,
+    delays_blobs: bool,
+    /// The delay of each blob, in ticks.
     pub blob_ms: u64,
     /// The size that it reports, if that is less than the disk's. The log is far larger than a simulated shard, so it
     /// does not count against this size.
@@ -41,24 +51,52 @@ pub struct Device {
 }
 
 impl Device {
-    /// A device that takes `blob_ms` milliseconds for a blob.
-    pub fn new(blob_ms: u64, size: Option<u64>) -> Self {
-        let (queue, deleted, named) = (mpsc::channel().1, Arc::default(), Arc::default());
-        Self { blob_ms, size, queue, syncing: None, hangs: false, hanging: None, hung_ms: 0, deleted, named }
+    /// The device of machine `at`.
+    pub fn new(setup: &Setup, at: usize, blob_ms: u64) -> Self {
+        Self {
+            speed: setup.disk_speed(at),
+            attached: None,
+            delays_blobs: setup.delays_blobs(),
+            blob_ms,
+            size: setup.disk_size(at),
+            queue: mpsc::channel().1,
+            syncing: None,
+            hangs: false,
+            hanging: None,
+            hung_ms: 0,
+            deleted: Arc::default(),
+            named: Arc::default(),
+        }
+    }
+
+    pub fn set_speed(&mut self, speed: DiskSpeed) {
+        self.speed = speed;
+        self.attached.iter().for_each(|disk| disk.set_speed(speed));
+    }
+
+    /// Lets checkers and offline tools use the disk without waiting, once its process has ended.
+    pub fn detach(&mut self) {
+        if let Some(disk) = self.attached.take() {
+            disk.set_speed(DiskSpeed::INSTANT);
+        }
     }
 
     /// Returns the file system for a new process. Pending syncs of the previous process are discarded.
     pub fn attach(&mut self, disk: SimulatedFiles) -> Arc<dyn Files> {
         disk.discard_hang();
+        disk.set_speed(self.speed);
+        self.attached = Some(disk.clone());
+
         let (syncs, queue) = mpsc::channel();
         (self.queue, self.syncing, self.hangs, self.hanging) = (queue, None, false, None);
+        let syncs = self.delays_blobs.then_some(syncs);
         Arc::new(Attached { disk, size: self.size, syncs, deleted: self.deleted.clone(), named: self.named.clone() })
     }
 
     /// Advances by one millisecond.
     pub fn step(&mut self) {
         match self.hanging.take() {
-            Some(job) if !self.hangs => job(),
+            Some(job) if !self.hangs => self.release(job),
             None if self.hangs => self.hanging = self.queue.try_recv().ok(),
             hanging => self.hanging = hanging,
         }
@@ -68,7 +106,13 @@ impl Device {
                 self.syncing = Some((job, left - 1));
                 return;
             }
-            job();
+            self.release(job);
+        }
+    }
+
+    fn release(&self, job: LaneJob) {
+        if let Some(disk) = &self.attached {
+            disk.lane("blob-sync").submit(job);
         }
     }
 
@@ -86,7 +130,7 @@ impl Device {
 struct Attached {
     disk: SimulatedFiles,
     size: Option<u64>,
-    syncs: mpsc::Sender<LaneJob>,
+    syncs: Option<mpsc::Sender<LaneJob>>,
     deleted: Arc<Mutex<Vec<BlobId>>>,
     named: Arc<Mutex<Vec<NamedFile>>>,
 }
@@ -159,6 +203,9 @@ impl Files for Attached {
     }
 
     fn lane(&self, name: &str) -> Lane {
-        if name.starts_with("blob-sync") { Lane::queued(self.syncs.clone()) } else { self.disk.lane(name) }
+        match &self.syncs {
+            Some(syncs) if name.starts_with("blob-sync") => Lane::queued(syncs.clone()),
+            _ => self.disk.lane(name),
+        }
     }
 }

@@ -3,6 +3,7 @@
 
 mod claims;
 mod end;
+mod progress;
 mod restore;
 
 use std::sync::Arc;
@@ -55,6 +56,8 @@ pub struct Options {
     /// Whether erasure coding is turned on, if the cluster has enough voters. [`Scenario::Recode`] and
     /// [`Scenario::Surge`] always use it.
     pub erasure: bool,
+    /// Whether disks take no time unless a fault throttles them.
+    pub instant_disks: bool,
 }
 
 /// The interval between durability checks, in milliseconds.
@@ -131,6 +134,7 @@ pub fn run(options: &Options) -> Run {
     }
     figures.simulated_ms = simulation.cluster.now_ms();
     figures.faults = simulation.adversary.installed;
+    figures.power_cuts = simulation.cluster.power_cuts;
     figures.checks = simulation.watch.checks;
     figures.purged = simulation.durable.purged.len() as u64;
     let coding = SimCodingStats { paths: Some(simulation.custody.history.paths), ..simulation.custody.uploads.stats() };
@@ -245,6 +249,10 @@ impl Simulation {
 
     fn through(&mut self, options: &Options, figures: &mut RunStats) -> Result<(), String> {
         self.until("the cluster is formed", FORMED_WITHIN, Cluster::is_ready)?;
+        if options.scenario.checks_progress() {
+            return self.check_progress(figures);
+        }
+
         let Setup { nodes, replicas, settles, .. } = self.cluster.setup;
         self.until_seen("clients may begin", FORMED_WITHIN, |simulation| {
             !settles || simulation.custody.voter_sets().all(|voters| voters.len() == nodes.min(replicas.into()))

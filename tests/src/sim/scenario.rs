@@ -92,6 +92,16 @@ pub enum Scenario {
     Rewind,
     /// Several shards are split at once, with erasure coding and a feed, while an operator drains nodes and makes backups.
     Surge,
+    /// Syncs take up to 1.4 seconds on any number of disks, during power cuts, kills, partitions and transfers.
+    Stall,
+    /// Clients offer 2 to 20 times what the disks can store, time out and retry.
+    Overload,
+    /// Every sync takes a second.
+    SlowSync,
+    /// A leader dies while one disk or all are slow.
+    SlowVoter,
+    /// The disk of one leader becomes slow.
+    SlowNode,
 }
 
 /// What [`Scenario::Mixed`] draws from.
@@ -109,7 +119,7 @@ const SIMPLE: [Scenario; 9] = [
 
 impl Scenario {
     /// All scenarios.
-    pub const ALL: [Self; 40] = [
+    pub const ALL: [Self; 45] = [
         Self::Mixed,
         Self::Kill,
         Self::Power,
@@ -150,6 +160,11 @@ impl Scenario {
         Self::Decay,
         Self::Rewind,
         Self::Surge,
+        Self::Stall,
+        Self::Overload,
+        Self::SlowSync,
+        Self::SlowVoter,
+        Self::SlowNode,
     ];
 
     /// Parses a scenario's name.
@@ -204,6 +219,7 @@ impl Scenario {
             Self::Disks => vec![Self::Disks, Self::Disks, Self::Disks, Self::Kill, Self::Power, Self::Partition],
             Self::Decay => vec![Self::Calm, Self::Hang, Self::Kill, Self::Power, Self::Partition, Self::Transfer],
             Self::Surge => vec![Self::Feed, Self::Kill, Self::Power, Self::Partition, Self::Transfer],
+            Self::Stall => vec![Self::Stall, Self::Power, Self::Kill, Self::Partition, Self::Transfer, Self::Transfer],
             one => vec![one],
         };
         if matches!(self, Self::Members | Self::Split | Self::Spread | Self::Operator | Self::Turnover | Self::Recode) {
@@ -222,6 +238,7 @@ impl Scenario {
         match self {
             Self::Collect | Self::Undelete => Duration::from_millis(25),
             Self::Wipe | Self::Calm => Duration::from_secs(15),
+            _ if self.checks_progress() => Duration::from_secs(15),
             Self::Absence => Duration::from_millis(50),
             _ if self.has_operator() => Duration::from_millis(250),
             _ => Duration::from_millis(700),
@@ -237,7 +254,7 @@ impl Scenario {
     /// must overlap with faults.
     pub fn length(self) -> u64 {
         match self {
-            Self::Migrate => 3,
+            Self::Migrate | Self::Stall => 3,
             Self::Feed | Self::Sites | Self::Disks | Self::Rewind => 2,
             _ if self.has_operator() => 2,
             _ => 1,
@@ -257,6 +274,11 @@ impl Scenario {
                 | Self::Decay
                 | Self::Surge
         )
+    }
+
+    /// Whether a script slows disks down and checks progress, instead of the usual workload and random faults.
+    pub fn checks_progress(self) -> bool {
+        matches!(self, Self::Overload | Self::SlowSync | Self::SlowVoter | Self::SlowNode)
     }
 
     /// Whether a bucket has a feed, which is delivered, pulled and checked.
@@ -300,10 +322,11 @@ impl Scenario {
 
     /// The length of a tick in milliseconds. Idle ticks would dominate the cost of runs that mostly wait for timers.
     pub fn tick_ms(self) -> u64 {
-        if matches!(self, Self::Sites | Self::Recode | Self::Restore | Self::Zones | Self::Decay | Self::Surge) {
-            4
-        } else {
-            1
+        match self {
+            Self::Overload | Self::SlowSync => 10,
+            Self::Sites | Self::Recode | Self::Restore | Self::Zones | Self::Decay | Self::Surge => 4,
+            Self::Stall | Self::SlowVoter | Self::SlowNode => 4,
+            _ => 1,
         }
     }
 

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use holdfast_replica::file::DiskSpeed;
+
 use super::run::Options;
 use super::scenario::Scenario;
 use crate::rng::Rng;
@@ -50,6 +52,8 @@ pub struct Setup {
     pub uploads_through_leader: bool,
     /// The slowest disk's time per blob, in milliseconds. Uploads alone keep it less than half busy.
     slowest_ms: u64,
+    /// The usual time of a sync on the slowest disk, in milliseconds. With 0, disks take no time.
+    sync_ms: u64,
     /// The set of each node, and what it stands for.
     zones: [u8; MACHINES_MAX],
     domains: DomainPlan,
@@ -79,11 +83,15 @@ impl Setup {
             // The lowest three bits of the seed select the script.
             uploads_through_leader: scenario == Scenario::Recode && seed / 8 % 2 == 1,
             slowest_ms: *rng.pick(&[1, 10, 40]),
+            sync_ms: if options.instant_disks { 0 } else { *Rng::new(seed ^ 0x7379_6e63).pick(&[2, 4, 8]) },
             zones: std::array::from_fn(|at| at as u8 % 3),
             domains: DomainPlan::Zones,
             small: [false; MACHINES_MAX],
             seed,
         };
+        if scenario.checks_progress() {
+            return Self { keeps_whole_log: true, slowest_ms: 0, ..fixed };
+        }
         if scenario == Scenario::Zones {
             // Only the nodes that join later may be small, because the shard has its data by then.
             let nodes = *rng.pick(&[3, 3, 4]);
@@ -165,6 +173,28 @@ impl Setup {
     /// The size of the disk of machine `at` in bytes, if it is limited.
     pub fn disk_size(&self, at: usize) -> Option<u64> {
         self.small[at % MACHINES_MAX].then_some(SMALL_DISK)
+    }
+
+    /// The speed of the disk of machine `at`, unless a fault throttles it.
+    pub fn disk_speed(&self, at: usize) -> DiskSpeed {
+        if self.sync_ms == 0 {
+            return DiskSpeed::INSTANT;
+        }
+
+        let mut rng = Rng::new(Rng::new(self.seed ^ 0x7370_6565_6400_0000).next_u64() ^ at as u64);
+        let sync = Duration::from_millis(self.sync_ms / rng.pick(&[1, 1, 2]));
+        DiskSpeed {
+            sync: sync / 2,
+            jitter: sync,
+            read: Duration::from_millis(*rng.pick(&[0, 0, 1])),
+            bytes_per_second: 125_000_000,
+            iops: 3000,
+        }
+    }
+
+    /// Whether blobs wait for [`blob_ms`](Self::blob_ms) before they reach the disk.
+    pub fn delays_blobs(&self) -> bool {
+        self.slowest_ms > 0
     }
 
     /// Returns the time per blob of the disk of machine `at`, in milliseconds.

@@ -18,6 +18,7 @@ pub struct RunStats {
     pub purged: u64,
     /// Shards at the end.
     pub shards: u64,
+    pub power_cuts: PowerCutStats,
     /// Set in a run with erasure coding.
     pub coding: Option<SimCodingStats>,
     /// Set in a run of two sites.
@@ -26,7 +27,8 @@ pub struct RunStats {
 
 impl fmt::Display for RunStats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { simulated_ms, faults, operations, acknowledged, checks, purged, shards, coding, sites } = self;
+        let Self { simulated_ms, faults, operations, acknowledged, checks, purged, shards, power_cuts, coding, sites } =
+            self;
         let seconds = *simulated_ms as f64 / 1000.0;
         write!(f, "{seconds:.1} s simulated, {faults} faults, {operations} operations, ")?;
         write!(f, "{acknowledged} acknowledged writes, ")?;
@@ -34,10 +36,23 @@ impl fmt::Display for RunStats {
             Some(sites) => sites.fmt(f)?,
             None => write!(f, "{checks} group checks, {purged} logs purged, {shards} shards")?,
         }
+        if let PowerCutStats { total: total @ 1.., before_sync, torn } = *power_cuts {
+            write!(f, ", {total} power cuts, {before_sync} before a sync of the log, {torn} torn logs")?;
+        }
         let Some(SimCodingStats { blobs, fragments, paths }) = coding else { return write!(f, ", no erasure coding") };
         write!(f, ", {blobs} blobs coded, {fragments} fragments written")?;
         paths.map_or(Ok(()), |paths| write!(f, ", {paths}"))
     }
+}
+
+/// How often a machine has lost power.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct PowerCutStats {
+    pub total: u64,
+    /// The cuts between a write to the log and the end of its sync.
+    pub before_sync: u64,
+    /// The cuts that have left only a part of that write.
+    pub torn: u64,
 }
 
 /// The further counters of a run with erasure coding.

@@ -157,10 +157,12 @@ impl SimulatedFiles {
         self.disk.lock().capacity = bytes;
     }
 
-    /// Another file system with the same content, durable or not. Files that are open here are not open there.
+    /// Another file system with the same content, durable or not. Files that are open here are not open there, and
+    /// nothing takes time.
     pub fn fork(&self) -> Self {
         let mut disk = self.disk.lock().clone();
         disk.inodes.values_mut().for_each(|inode| inode.open = 0);
+        disk.speed = DiskSpeed::INSTANT;
         Self { disk: Arc::new(Mutex::new(disk)), life: None, lanes: HeldLanes::default(), queue: Arc::default() }
     }
 

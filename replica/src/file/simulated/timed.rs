@@ -195,3 +195,67 @@ impl SimulatedFiles {
         self.disk.lock().speed = speed;
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use futures::future::{join, join3};
+
+    use super::*;
+    use crate::file::{Files, OpenMode, PowerCut, read, replace};
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    fn disk(speed: DiskSpeed) -> SimulatedFiles {
+        let files = SimulatedFiles::new(1);
+        replace(&files, Path::new("/a"), b"old").unwrap();
+        files.set_speed(speed);
+        files
+    }
+
+    /// Writes and syncs on a new lane, and returns how long that took as measured within the job.
+    async fn store(files: &SimulatedFiles, lane: &str, bytes: &'static [u8]) -> Duration {
+        let file = files.open(Path::new("/a"), OpenMode::Write).unwrap();
+        let began = Instant::now();
+        let (sender, receiver) = std::sync::mpsc::channel();
+        let work = move || {
+            file.write_all_at(bytes, 0).unwrap();
+            file.sync_data().unwrap();
+            after_io(move || sender.send(began.elapsed()).unwrap());
+        };
+
+        files.lane(lane).run(work).await;
+        receiver.try_recv().expect("the effect precedes the result")
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_log_is_durable_only_at_the_end_of_its_sync() {
+        for (cut_ms, expected) in [(999, b"old"), (1001, b"new")] {
+            let files = disk(DiskSpeed { sync: SECOND, ..DiskSpeed::INSTANT });
+            let cut = async {
+                sleep(Duration::from_millis(cut_ms)).await;
+                assert_eq!(read(&files, Path::new("/a")).unwrap().unwrap(), b"new");
+                files.power_cut(PowerCut::Clean);
+            };
+
+            join(store(&files, "log", b"new"), cut).await;
+            assert_eq!(read(&files, Path::new("/a")).unwrap().unwrap(), expected);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn lanes_share_the_rates_and_overlap_in_their_latency() {
+        let cases = [
+            (DiskSpeed { sync: SECOND, ..DiskSpeed::INSTANT }, 1),
+            (DiskSpeed { bytes_per_second: 3, ..DiskSpeed::INSTANT }, 3),
+            (DiskSpeed { iops: 1, ..DiskSpeed::INSTANT }, 6),
+        ];
+        for (speed, seconds) in cases {
+            let files = disk(speed);
+            let on = |lane| store(&files, lane, b"new");
+            let times = join3(on("blob-sync-0"), on("blob-sync-1"), on("log")).await;
+            assert_eq!(times.0.max(times.1).max(times.2), SECOND * seconds, "{speed:?}");
+        }
+    }
+}

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use holdfast_replica::file::{Files, PowerCut, SimulatedFiles};
+use holdfast_replica::file::{DiskSpeed, Files, PowerCut, SimulatedFiles};
 use holdfast_replica::index::engine::{Durability, Engine, EngineView, KeySpace, MemoryEngine, Mutation};
 use holdfast_replica::node::{Node, NodeConfig, RestoreConfig};
 use holdfast_wire::id::NodeId;
@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use super::{BLOBS, Cluster, HostClock, name, peer};
 use crate::rng::Rng;
 use crate::sim::disk::Device;
+use crate::sim::faults::segments;
 use crate::sim::host::Host;
 
 /// Whether a machine is meant to run.
@@ -92,7 +93,7 @@ impl Cluster {
             host: Host::default(),
             disk: disk.with_clock(Arc::new(clock.clone())),
             engine: MemoryEngine::with_power_cuts(),
-            device: Device::new(if self.slow { self.setup.blob_ms(at) } else { 0 }, self.setup.disk_size(at)),
+            device: Device::new(&self.setup, at, if self.slow { self.setup.blob_ms(at) } else { 0 }),
             id: None,
             run_state: RunState::Enabled,
             node: Arc::default(),
@@ -110,6 +111,23 @@ impl Cluster {
         self.slow = true;
         for (at, machine) in self.machines.iter_mut().enumerate() {
             machine.device.blob_ms = self.setup.blob_ms(at);
+        }
+    }
+
+    /// Changes the speed of some disks, and returns a line for the trace.
+    pub fn throttle(&mut self, machines: impl IntoIterator<Item = usize>, speed: DiskSpeed) -> String {
+        let mut names = Vec::new();
+        for at in machines {
+            self.machines[at].device.set_speed(speed);
+            names.push(name(at));
+        }
+        format!("the disks of {} have {speed:?}", names.join(" "))
+    }
+
+    /// Gives all disks their usual speed.
+    pub fn unthrottle(&mut self) {
+        for (at, machine) in self.machines.iter_mut().enumerate() {
+            machine.device.set_speed(self.setup.disk_speed(at));
         }
     }
 
@@ -173,6 +191,7 @@ impl Cluster {
         self.net.kill(&name(at), false);
         let machine = &mut self.machines[at];
         machine.host.kill();
+        machine.device.detach();
         machine.node = Arc::default();
     }
 
@@ -195,8 +214,19 @@ impl Cluster {
         self.net.kill(&name(at), true);
         let machine = &mut self.machines[at];
         machine.host.kill();
+        machine.device.detach();
         machine.node = Arc::default();
-        machine.disk.power_cut(if torn { PowerCut::Torn } else { PowerCut::Clean });
+
+        let disk = &machine.disk;
+        let unsynced = segments(disk).into_iter().filter(|path| !disk.is_synced(path));
+        let whole_states: Vec<_> =
+            unsynced.map(|path| ([disk.durable_bytes_of(&path), disk.bytes_of(&path)], path)).collect();
+        disk.power_cut(if torn { PowerCut::Torn } else { PowerCut::Clean });
+        let is_log_torn = whole_states.iter().any(|(states, path)| !states.contains(&disk.bytes_of(path)));
+        self.power_cuts.total += 1;
+        self.power_cuts.before_sync += u64::from(!whole_states.is_empty());
+        self.power_cuts.torn += u64::from(is_log_torn);
+
         let kept = if torn { rng.below(200) } else { 0 };
         machine.engine.cut_power(kept);
     }

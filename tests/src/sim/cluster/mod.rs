@@ -36,6 +36,7 @@ use super::operator::RecodeAct;
 use super::scenario::{DISK_HUNG_MS, Scenario};
 use super::setup::{MACHINES_MAX, Setup};
 use super::source::{SOURCE, SourceStore};
+use super::stats::PowerCutStats;
 use crate::client::sign::Keys;
 use crate::rng::Rng;
 
@@ -58,6 +59,7 @@ pub struct Cluster {
     pub unpaired: BTreeMap<usize, NodeId>,
     /// Machines whose volume was replaced since this list was last cleared.
     pub swapped: Vec<usize>,
+    pub power_cuts: PowerCutStats,
     /// The settings drawn from the seed.
     pub setup: Setup,
     /// Whether the run turns erasure coding on.
@@ -165,7 +167,11 @@ impl Cluster {
             secret: ClusterSecret::new(SECRET),
             shards: setup.shards,
             replicas: setup.replicas,
-            timings: Timings { heartbeat_ms: 100, election_min_ms: 300, election_max_ms: 600 },
+            timings: if scenario.checks_progress() {
+                Timings::default()
+            } else {
+                Timings { heartbeat_ms: 100, election_min_ms: 300, election_max_ms: 600 }
+            },
             log: LogOptions { segment_bytes: 1 << 20, ..LogOptions::default() },
             log_retain_bytes: if setup.keeps_whole_log { 256 << 20 } else { 2 << 20 },
             log_retain_entries: if setup.keeps_whole_log { 50_000 } else { 20 },
@@ -190,6 +196,7 @@ impl Cluster {
             rotten: Default::default(),
             unpaired: BTreeMap::new(),
             swapped: Vec::new(),
+            power_cuts: PowerCutStats::default(),
             setup,
             erasure,
             // The operator may remove all of the initial nodes.
@@ -296,6 +303,7 @@ impl Cluster {
                 at if at < count - 1 => &mut self.gateways[at - self.machines.len()],
                 _ => &mut self.clients,
             };
+            let _span = tracing::error_span!("sim", ms = self.elapsed_ms, host = at + 1).entered();
             host.step(tick);
         }
         if let Some(source) = &mut self.source {

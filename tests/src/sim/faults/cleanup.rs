@@ -19,7 +19,7 @@ pub(super) struct Cleanup {
 }
 
 /// The log segments on a disk, oldest first.
-pub(super) fn segments(disk: &SimulatedFiles) -> Vec<PathBuf> {
+pub(in crate::sim) fn segments(disk: &SimulatedFiles) -> Vec<PathBuf> {
     let entries = disk.read_dir(LOG.as_ref()).unwrap_or_default();
     entries.iter().filter(|entry| entry.name.ends_with(".log")).map(|entry| Path::new(LOG).join(&entry.name)).collect()
 }

@@ -7,6 +7,7 @@ mod clocks;
 mod disks;
 mod hang;
 mod split;
+mod stall;
 mod strike;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,6 +16,7 @@ use std::path::PathBuf;
 use holdfast_wire::heartbeat::RaftRole;
 use holdfast_wire::id::GroupId;
 
+pub(super) use self::cleanup::segments;
 pub(super) use self::strike::drain;
 use super::cluster::{Cluster, RunState, name};
 use super::scenario::Scenario;
@@ -161,6 +163,7 @@ impl Adversary {
             Scenario::Absence if self.installed == 0 => Scenario::Absence,
             Scenario::Disks if self.installed == 0 => Scenario::Disks,
             Scenario::Cleanup if self.installed == 0 => Scenario::Cleanup,
+            Scenario::Stall if self.installed == 0 => Scenario::Stall,
             Scenario::Wipe if self.wiped.is_empty() => Scenario::Wipe,
             of => *self.rng.pick(&of.strikes()),
         };
@@ -206,6 +209,7 @@ impl Adversary {
     /// Clears all injected faults.
     pub fn clear_faults(&mut self, cluster: &mut Cluster) {
         self.relented_ms = Some(cluster.now_ms());
+        cluster.unthrottle();
         cluster.net.heal();
         for at in 0..cluster.machines.len() {
             let machine = &mut cluster.machines[at];

@@ -37,6 +37,8 @@ impl Adversary {
             | Scenario::Undelete
             | Scenario::Rewind
             | Scenario::Zones => None,
+            Scenario::Overload | Scenario::SlowSync | Scenario::SlowVoter | Scenario::SlowNode => None,
+            Scenario::Stall => Some(self.stall_disks(cluster, one)),
             Scenario::Disks => self.begin_disk_fault(cluster, one, now),
             Scenario::Cleanup => self.begin_cleanup(cluster, one, now),
             Scenario::Migrate => self.disturb_migration(cluster, now),

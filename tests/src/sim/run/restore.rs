@@ -139,7 +139,7 @@ impl Simulation {
     }
 
     /// Runs `work` on the clients' host.
-    fn on_clients<T: Send + 'static>(
+    pub(super) fn on_clients<T: Send + 'static>(
         &mut self,
         what: &str,
         work: impl Future<Output = Result<T, String>> + Send + 'static,
