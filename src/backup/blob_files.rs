@@ -85,14 +85,14 @@ pub fn spare_path(blob: BlobId, random: u64) -> String {
 pub async fn open(store: &dyn BackupStore, blob: BlobId) -> Result<CheckedFile, BackupError> {
     let usual = manifest::blob_path(&blob.to_string());
     if let Some(file) = CheckedFile::find(store, &usual).await? {
-        return Ok(file);
+        return Ok(file.of_blob(blob));
     }
 
     for (spare, _) in BTreeSet::from_iter(store.list(&format!("{SPARES}{blob}/")).await?) {
         if names::spare_at(&spare).is_some()
             && let Some(file) = CheckedFile::find(store, &spare).await?
         {
-            return Ok(file);
+            return Ok(file.of_blob(blob));
         }
     }
     Err(BackupError::Damaged { name: usual })

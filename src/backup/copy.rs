@@ -13,7 +13,7 @@ use super::blob_set::{BlobSet, ListedBlob};
 use super::missing::{MISSING_MAX, MissingCause};
 use super::origin::BackupOrigin;
 use super::store::BackupStore;
-use super::trailer::TrailerHasher;
+use super::trailer::{BOUND_FORMAT, TrailerHasher};
 use super::{BackupError, manifest, sweep};
 use crate::command::progress;
 
@@ -31,6 +31,7 @@ pub struct CopiedBlobs {
 }
 
 /// Copies what the location needs of `wanted`. The rows that reference them must be stored already; see [`sweep`].
+/// `format` is the data format of those rows.
 ///
 /// # Errors
 /// [`BackupError::Unavailable`] if more than `unexplained_max` blobs fail without the cluster confirming their loss.
@@ -39,12 +40,13 @@ pub async fn copy_blobs(
     store: &dyn BackupStore,
     seams: &Seams,
     wanted: &mut BlobSet<'_>,
+    format: u8,
     unexplained_max: usize,
 ) -> Result<CopiedBlobs, BackupError> {
     sweep::check_old_marker(store, seams.clock.unix_millis()).await?;
     let announced = sweep::announced(store).await?;
     let files = BlobFiles::load(store).await?;
-    let copier = &BlobCopier { origin, store, seams, announced, files, bar: progress::bar("blobs", 0) };
+    let copier = &BlobCopier { origin, store, seams, format, announced, files, bar: progress::bar("blobs", 0) };
 
     let mut copied = CopiedBlobs::default();
     let mut unexplained = 0;
@@ -84,6 +86,7 @@ struct BlobCopier<'a, O> {
     origin: &'a O,
     store: &'a dyn BackupStore,
     seams: &'a Seams,
+    format: u8,
     announced: BTreeSet<String>,
     files: BlobFiles,
     bar: ProgressBar,
@@ -144,7 +147,8 @@ impl<O: BackupOrigin> BlobCopier<'_, O> {
         if found != blob.len {
             return Err(BackupError::Length { group: blob.group, blob: blob.id.to_string(), found, wanted: blob.len });
         }
-        writer.write(trailer.trailer()).await?;
+        let trailer = if self.format >= BOUND_FORMAT { trailer.bound_trailer(blob.id) } else { trailer.trailer() };
+        writer.write(trailer).await?;
         writer.finish().await?;
 
         if self.files.is_marked(path) {

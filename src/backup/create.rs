@@ -87,7 +87,7 @@ async fn make(
 
     let making = async {
         let (groups, format) = cut_all(origin, store, &draft.name, ids, &wanted).await?;
-        let copied = copy_blobs(origin, store, seams, &mut *wanted.lock().await, unexplained_max).await?;
+        let copied = copy_blobs(origin, store, seams, &mut *wanted.lock().await, format, unexplained_max).await?;
         let mut manifest = Manifest {
             format: format.into(),
             name: draft.name.clone(),

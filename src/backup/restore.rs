@@ -90,7 +90,7 @@ async fn unsaved_objects(store: &dyn BackupStore, name: &str) -> Result<Vec<Miss
     let mut unsaved = Vec::new();
     for object in missing::load(store, &Manifest::load(store, name).await?).await? {
         for blob in object.blob_ids() {
-            if verify::verified_len(store, blob).await?.is_none() {
+            if verify::verified_file(store, blob).await?.is_none() {
                 unsaved.push(object.clone());
                 break;
             }

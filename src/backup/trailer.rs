@@ -1,8 +1,12 @@
 //! The integrity trailer at the end of a backup file: `SHA-256 of the content (32) | length u64 LE | "HFSEAL1\n"`.
+//!
+//! From data format 6 on, a blob's trailer is *bound* to its ID: the hash covers the content and then the ID (u128 BE),
+//! and the mark is `"HFSEAL2\n"`. The file therefore fails verification under the name of another blob.
 
 use bytes::{Bytes, BytesMut};
 use futures::StreamExt;
 use futures::stream::BoxStream;
+use holdfast_wire::id::BlobId;
 use ring::digest::{Context, SHA256};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -11,6 +15,9 @@ use super::BackupError;
 use super::store::{BackupStore, BackupStoreError};
 
 const MARK: &[u8; 8] = b"HFSEAL1\n";
+const BOUND_MARK: &[u8; 8] = b"HFSEAL2\n";
+/// The data format whose readers know bound trailers. A backup of an older format must stay readable for a rollback.
+pub const BOUND_FORMAT: u8 = 6;
 /// The length of a trailer, in bytes.
 pub const TRAILER: u64 = 48;
 
@@ -40,10 +47,20 @@ impl TrailerHasher {
 
     /// Returns the trailer for the bytes hashed so far.
     pub fn trailer(self) -> Bytes {
+        self.finish(MARK)
+    }
+
+    /// Like [`trailer`](Self::trailer), but valid only for this blob.
+    pub fn bound_trailer(mut self, blob: BlobId) -> Bytes {
+        self.hash.update(&blob.0.to_be_bytes());
+        self.finish(BOUND_MARK)
+    }
+
+    fn finish(self, mark: &[u8; 8]) -> Bytes {
         let mut trailer = BytesMut::with_capacity(TRAILER as usize);
         trailer.extend_from_slice(self.hash.finish().as_ref());
         trailer.extend_from_slice(&self.len.to_le_bytes());
-        trailer.extend_from_slice(MARK);
+        trailer.extend_from_slice(mark);
         trailer.freeze()
     }
 }
@@ -51,6 +68,7 @@ impl TrailerHasher {
 /// Streams a file's content without its trailer, and verifies the trailer at the end.
 pub struct CheckedFile {
     name: String,
+    blob: Option<BlobId>,
     stream: BoxStream<'static, Result<Bytes, BackupStoreError>>,
     held: BytesMut,
     trailer: TrailerHasher,
@@ -67,6 +85,16 @@ impl CheckedFile {
         Ok(store.read(name).await?.map(|stream| Self::new(name.to_owned(), stream)))
     }
 
+    /// Also accepts a trailer that is bound to `blob`.
+    pub fn of_blob(self, blob: BlobId) -> Self {
+        Self { blob: Some(blob), ..self }
+    }
+
+    /// Whether the trailer is bound to a blob. The file must have been read to its end.
+    pub fn is_bound(&self) -> bool {
+        self.held.ends_with(BOUND_MARK)
+    }
+
     /// Reads and verifies the whole content.
     pub async fn content(mut self) -> Result<Vec<u8>, BackupError> {
         let mut content = Vec::new();
@@ -78,7 +106,7 @@ impl CheckedFile {
 
     /// Wraps the store's stream of the file `name`.
     fn new(name: String, stream: BoxStream<'static, Result<Bytes, BackupStoreError>>) -> Self {
-        Self { name, stream, held: BytesMut::new(), trailer: TrailerHasher::default() }
+        Self { name, blob: None, stream, held: BytesMut::new(), trailer: TrailerHasher::default() }
     }
 
     /// Returns the next bytes; `None` once the whole file has been read and verified.
@@ -96,16 +124,21 @@ impl CheckedFile {
                 return Ok(Some(bytes));
             }
         }
-        let trailer = std::mem::take(&mut self.trailer);
-        if trailer.trailer() == self.held { Ok(None) } else { Err(BackupError::Damaged { name: self.name.clone() }) }
+
+        let hasher = std::mem::take(&mut self.trailer);
+        let expected = match self.blob {
+            Some(blob) if self.is_bound() => hasher.bound_trailer(blob),
+            _ => hasher.trailer(),
+        };
+        if expected == self.held { Ok(None) } else { Err(BackupError::Damaged { name: self.name.clone() }) }
     }
 }
 
 /// Whether a file of this size ends with a trailer, which shows that Holdfast wrote it; `None` if there is no such file.
 pub async fn is_present(store: &dyn BackupStore, name: &str, size: u64) -> Result<Option<bool>, BackupError> {
     let Some(len) = size.checked_sub(TRAILER) else { return Ok(Some(false)) };
-    let end = [len.to_le_bytes(), *MARK].concat();
-    Ok(store.peek(name, len..size).await?.map(|trailer| trailer.ends_with(&end)))
+    let ends = [MARK, BOUND_MARK].map(|mark| [len.to_le_bytes(), *mark].concat());
+    Ok(store.peek(name, len..size).await?.map(|trailer| ends.iter().any(|end| trailer.ends_with(end))))
 }
 
 /// Writes `content` and its trailer.

@@ -12,6 +12,7 @@ use super::blob_set::{BlobSet, ListedBlob, Window};
 use super::manifest::{self, Manifest};
 use super::missing::{self, MISSING_MAX, MissingCause, MissingObject};
 use super::store::{BackupStore, BackupStoreError};
+use super::trailer::BOUND_FORMAT;
 use super::{BackupError, restorable};
 use crate::command::print::Stream::Stderr;
 use crate::command::progress::{self, ReportThrottle};
@@ -74,6 +75,7 @@ async fn check(
     let total = backup.blobs().0;
     let bar = progress::steps("blobs", total);
     let mut throttle = ReportThrottle::default();
+    let mut unbound = 0;
 
     while let Some(window) = blobs.next_window().await? {
         let sizes = blob_files::sizes(store, &window).await?;
@@ -84,7 +86,8 @@ async fn check(
 
         let mut checks = futures::stream::iter(checks).buffer_unordered(PARALLEL);
         while let Some((blob, checked)) = checks.next().await {
-            let CheckedBlob { is_intact, was_read } = checked?;
+            let CheckedBlob { is_intact, was_read, is_unbound } = checked?;
+            unbound += u64::from(is_unbound);
             report.blobs += 1;
             if was_read {
                 report.read_blobs += 1;
@@ -106,6 +109,12 @@ async fn check(
         }
     }
     bar.finish_and_clear();
+    if unbound > 0 {
+        Stderr.line(format!(
+            "warning: {unbound} blobs were saved before data format {BOUND_FORMAT}, so their checksums do not cover \
+             their names; after `holdfast cluster finalize`, back up to a new location"
+        ));
+    }
 
     report.missing = missing::objects_of(store, backup, &causes).await?;
     Ok(report)
@@ -118,9 +127,18 @@ fn sample(window: &Window, percent: f64, random: u64) -> impl Iterator<Item = bo
     (0..len).map(move |at| (at * count + random % len) % len < count)
 }
 
+#[derive(Default)]
 struct CheckedBlob {
     is_intact: bool,
     was_read: bool,
+    /// Whether the file was read, and would also pass as another blob of its length.
+    is_unbound: bool,
+}
+
+/// A file that matches its trailer.
+pub struct VerifiedFile {
+    len: u64,
+    is_bound: bool,
 }
 
 /// Checks the file that a restore would read. A marked file is always read, since it may have been replaced.
@@ -132,14 +150,15 @@ async fn check_blob(
     is_sampled: bool,
 ) -> Result<CheckedBlob, BackupError> {
     let Some(file) = files.of(blob, size).into_iter().next() else {
-        return Ok(CheckedBlob { is_intact: false, was_read: false });
+        return Ok(CheckedBlob::default());
     };
     let is_marked = files.is_marked(&file.path);
     if !is_marked && !is_sampled {
-        return Ok(CheckedBlob { is_intact: file.is_trusted, was_read: false });
+        return Ok(CheckedBlob { is_intact: file.is_trusted, ..CheckedBlob::default() });
     }
 
-    let is_intact = verified_len(store, blob.id).await? == Some(blob.len);
+    let verified = verified_file(store, blob.id).await?.filter(|found| found.len == blob.len);
+    let is_intact = verified.is_some();
     let recorded = if !is_intact {
         blob_files::mark_damaged(store, &file.path).await
     } else if is_marked {
@@ -150,11 +169,11 @@ async fn check_blob(
     if let Err(error) = recorded {
         Stderr.line(format!("warning: the next backup will not know the result for {}: {error}", file.path));
     }
-    Ok(CheckedBlob { is_intact, was_read: true })
+    Ok(CheckedBlob { is_intact, was_read: true, is_unbound: verified.is_some_and(|found| !found.is_bound) })
 }
 
-/// Reads a blob and returns its length; `None` if its file is missing or damaged.
-pub async fn verified_len(store: &dyn BackupStore, blob: BlobId) -> Result<Option<u64>, BackupError> {
+/// Reads a blob; `None` if its file is missing or damaged.
+pub async fn verified_file(store: &dyn BackupStore, blob: BlobId) -> Result<Option<VerifiedFile>, BackupError> {
     let mut attempt = 1;
     loop {
         match read(store, blob).await {
@@ -170,11 +189,11 @@ pub async fn verified_len(store: &dyn BackupStore, blob: BlobId) -> Result<Optio
     }
 }
 
-async fn read(store: &dyn BackupStore, blob: BlobId) -> Result<u64, BackupError> {
+async fn read(store: &dyn BackupStore, blob: BlobId) -> Result<VerifiedFile, BackupError> {
     let mut file = blob_files::open(store, blob).await?;
     let mut len = 0;
     while let Some(bytes) = file.next().await? {
         len += bytes.len() as u64;
     }
-    Ok(len)
+    Ok(VerifiedFile { len, is_bound: file.is_bound() })
 }

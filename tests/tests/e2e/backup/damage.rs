@@ -89,3 +89,29 @@ async fn a_backup_reads_around_bad_blocks_and_names_what_it_cannot_save() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn exchanged_files_of_equal_length_are_neither_verified_nor_restored() {
+    on_cluster(Options { nodes: 1, shards: 1, ..Options::default() }, async |cluster| -> Test {
+        let mut s3 = client(cluster, 0);
+        s3.call(Call::bucket(Method::PUT, "photos")).await?;
+        for byte in [1_u8, 2] {
+            put(&mut s3, &mut Objects::new(), "photos", byte.to_string(), vec![byte; 100_003]).await?;
+        }
+        backup(cluster, "create saved", 0).await?;
+
+        let files = walk(&cluster.dir().join("saved/blobs"));
+        let first = std::fs::read(&files[0])?;
+        std::fs::rename(&files[1], &files[0])?;
+        std::fs::write(&files[1], first)?;
+
+        let output = backup(cluster, "restore saved --name n1 --data restored --replicas 1", 1).await?;
+        assert!(output.contains("damaged"), "{output}");
+        let output = backup(cluster, "verify saved --read-data", 1).await?;
+        assert!(output.contains("s3://photos/1") && output.contains("s3://photos/2"), "{output}");
+
+        backup(cluster, "create saved", 0).await?;
+        backup(cluster, "verify saved --read-data", 0).await.map(drop)
+    })
+    .await;
+}
