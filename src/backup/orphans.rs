@@ -1,5 +1,8 @@
 //! Decides which unreferenced files Holdfast wrote. A blob's name is no proof, because other programs store files by
 //! their MD5 in the same way.
+//!
+//! An empty file has no trailer. It counts as a truncated blob unless the pass finds a sign that another program uses
+//! such names in this location.
 
 use futures::StreamExt;
 
@@ -11,6 +14,8 @@ use crate::command::print::Stream::Stderr;
 const PARALLEL: usize = 8;
 /// The most unrecognized files that a pass names.
 const NAMED_MAX: u64 = 20;
+/// The most empty files that a pass remembers. The others wait for the next prune.
+const EMPTY_MAX: usize = 100_000;
 /// The name of the only empty file that such a program has.
 const EMPTY_MD5: &str = "d41d8cd98f00b204e9800998ecf8427e";
 
@@ -25,7 +30,7 @@ pub struct Orphan {
 impl Orphan {
     /// `None` if the file is gone.
     async fn is_own(&self, store: &dyn BackupStore) -> Result<Option<bool>, BackupError> {
-        if self.is_released || (self.size == 0 && !self.path.ends_with(EMPTY_MD5)) {
+        if self.is_released {
             return Ok(Some(true));
         }
         trailer::is_present(store, &self.path, self.size).await
@@ -36,6 +41,8 @@ impl Orphan {
 #[derive(Default)]
 pub struct OrphanFilter {
     unrecognized: u64,
+    /// The empty files, which are judged at the end of the pass.
+    empty: Vec<String>,
     /// One file that cannot be read must not keep the others from being deleted.
     read_error: Option<BackupError>,
 }
@@ -51,16 +58,30 @@ impl OrphanFilter {
             match is_own {
                 Ok(None) => {}
                 Ok(Some(true)) => own.push((path.clone(), *size)),
-                Ok(Some(false)) => {
-                    self.unrecognized += 1;
-                    if self.unrecognized <= NAMED_MAX {
-                        Stderr.line(format!("warning: kept {path}, which is truncated or belongs to another program"));
-                    }
-                }
+                Ok(Some(false)) if *size > 0 || path.ends_with(EMPTY_MD5) => self.keep(path),
+                Ok(Some(false)) if self.empty.len() < EMPTY_MAX => self.empty.push(path.clone()),
+                Ok(Some(false)) => {}
                 Err(error) => self.read_error = Some(error),
             }
         }
         own
+    }
+
+    /// The empty files that may be deleted. Call it after all files have passed [`own_files`](Self::own_files).
+    pub fn own_empty_files(&mut self) -> Vec<(String, u64)> {
+        let empty = std::mem::take(&mut self.empty);
+        if self.unrecognized > 0 || self.read_error.is_some() {
+            empty.iter().for_each(|path| self.keep(path));
+            return Vec::new();
+        }
+        empty.into_iter().map(|path| (path, 0)).collect()
+    }
+
+    fn keep(&mut self, path: &str) {
+        self.unrecognized += 1;
+        if self.unrecognized <= NAMED_MAX {
+            Stderr.line(format!("warning: kept {path}, which is truncated or belongs to another program"));
+        }
     }
 
     /// The number of files that were not recognized. Fails if any could not be read.

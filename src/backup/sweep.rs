@@ -122,6 +122,9 @@ impl BlobSweep<'_> {
             let own = filter.own_files(self.store, batch).await;
             self.delete(&own, &files).await?;
         }
+        for batch in filter.own_empty_files().chunks(BATCH) {
+            self.delete(batch, &files).await?;
+        }
         bar.finish_and_clear();
         self.removed.unrecognized = filter.finish()?;
         Ok(())

@@ -77,6 +77,21 @@ async fn backups_without_claims_and_truncated_blobs_are_still_pruned() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn empty_files_go_only_if_no_other_program_uses_the_names_of_blobs() {
+    let store = &MemoryStore::new(1).await;
+    back_up(store, &FakeCluster::of([])).await.unwrap();
+    for blob in 0..5 {
+        store.put(&path(blob), Bytes::new()).await.unwrap();
+    }
+
+    store.put(&path(77), vec![7; 101].into()).await.unwrap();
+    assert_eq!(prune(store).await.unwrap(), RemovedBackups { unrecognized: 6, ..Default::default() });
+
+    store.remove(&path(77)).await.unwrap();
+    assert_eq!(prune(store).await.unwrap(), RemovedBackups { blobs: 5, ..Default::default() });
+}
+
+#[tokio::test(start_paused = true)]
 async fn archived_blobs_expire_with_their_backup_and_any_other_fails_the_prune() {
     let store = &mut MemoryStore::new(1).await;
     store.is_archived = true;

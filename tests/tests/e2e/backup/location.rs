@@ -18,13 +18,14 @@ async fn a_shared_bucket_keeps_its_objects_and_a_data_directory_is_refused() {
         for key in ["backups/2024/postgres.dump", "scratch/thesis.tex", &by_hash] {
             put(&mut s3, &mut objects, "shared", key.to_owned(), vec![7; 100_003]).await?;
         }
+        put(&mut s3, &mut objects, "shared", format!("blobs/0a/{}", "0a".repeat(16)), Vec::new()).await?;
 
         let created = holdfast(cluster, 0, &["backup", "create", "s3://shared"]).await?;
         holdfast(cluster, 0, &["backup", "prune", "s3://shared", "--keep", "1"]).await?;
         let name = created["name"].as_str().unwrap_or_default();
         let removed = holdfast(cluster, 0, &["backup", "remove", "s3://shared", name]).await?;
         check(&mut s3, &objects).await?;
-        assert_eq!([&removed["blobs"], &removed["unrecognized"]], [3, 1], "{removed}");
+        assert_eq!([&removed["blobs"], &removed["unrecognized"]], [3, 2], "{removed}");
 
         let data = cluster.node(0).data.clone();
         let refusal = holdfast(cluster, 0, &["backup", "create", &data.display().to_string()]).await.unwrap_err();
