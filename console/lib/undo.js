@@ -100,10 +100,16 @@ export async function undo({ bucket, keys, markers }) {
     }
   }
   for (const batch of batches(keys)) {
-    const answer = await call("POST", `v1/buckets/${encodeURIComponent(bucket)}/undelete`, { keys: batch });
-    for (const { back: is, outcome } of answer) {
-      if (is) back += 1;
-      else why.push(outcome);
+    // A key is pending while the nodes read its data.
+    let open = batch;
+    while (open.length) {
+      const answer = await call("POST", `v1/buckets/${encodeURIComponent(bucket)}/undelete`, { keys: open });
+      open = [];
+      for (const { key, back: is, pending, outcome } of answer) {
+        if (is) back += 1;
+        else if (pending) open.push(key);
+        else why.push(outcome);
+      }
     }
   }
   return { back, why };

@@ -1,8 +1,7 @@
 //! Finds out whether blobs can be read now, before a rewind or an undelete makes their objects current.
 //!
-//! An object that replaces another is read in full. Restoring deleted keys should not take as long as reading their
-//! data, so their large files are verified for a limited time. After that, one counts if it opens and no read or scrub
-//! has found it damaged.
+//! A restore reads every file in full. A preview verifies large files only for a limited time. After that, one counts
+//! if it opens and no read or scrub has found it damaged.
 
 use std::time::Duration;
 

@@ -48,22 +48,19 @@ impl<'a> PlanReview<'a> {
         Ok(Self { check, tag_uses: tag_uses(bucket.name.as_str(), policies), can_restrict })
     }
 
-    /// Returns `None` while the nodes are reading objects that would replace others. A preview does not wait for that.
+    /// Returns `None` while the nodes are reading the objects. A preview does not wait for that.
     pub async fn steps(&self, plan: RewindPlan, is_preview: bool) -> Result<Option<Vec<ReviewedStep>>, AdminError> {
         let mut details = plan.details.0.unwrap_or_default();
         details.resize(plan.steps.len(), StepDetail::None);
 
-        let mut replacing = Vec::new();
-        let mut others = Vec::new();
+        let mut blobs = Vec::new();
         for (planned, detail) in plan.steps.iter().zip(&details) {
             if let StepDetail::Restores(object) = detail {
                 let point = self.check.point_of(&planned.step.key);
-                let blobs = if planned.step.current.is_some() && !is_preview { &mut replacing } else { &mut others };
                 blobs.extend(object.blobs.iter().map(|blob| (point, *blob)));
             }
         }
-        let Some(mut unreadable) = self.check.unreadable(replacing, true).await? else { return Ok(None) };
-        unreadable.extend(self.check.unreadable(others, false).await?.unwrap_or_default());
+        let Some(unreadable) = self.check.unreadable(blobs, !is_preview).await? else { return Ok(None) };
 
         let reviewed = plan.steps.into_iter().zip(details).map(|(planned, detail)| {
             let verdict = match detail {

@@ -12,6 +12,9 @@ use crate::command::pages::PagePrinter;
 use crate::command::print::Stream::Stderr;
 use crate::command::{CommandResult, Program, Run, examples, failed};
 
+/// The most pending keys in one request.
+const PENDING_MAX: usize = 256;
+
 /// List or restore objects that were recently deleted or overwritten
 #[derive(Debug, Args)]
 #[command(after_help = examples(&[
@@ -105,8 +108,8 @@ async fn restore_all(
     let mut tally = RestoreTally::default();
     let failure = loop {
         let position = after.as_ref().map(|key| format!("&after={}", encode(key))).unwrap_or_default();
-        let path = format!("{bucket}/undelete?step=true{position}{repetition}");
-        let mut results: Vec<Undeleted> = match api.client.request(&path, request).await {
+        let path = format!("{bucket}/undelete?step=true{repetition}");
+        let mut results = match restore_step(api, &path, &position, request).await {
             Ok(results) => results,
             // The first step may have restored some keys before its response was lost.
             Err(error @ (ClientError::Unreachable { .. } | ClientError::Refused(_)))
@@ -135,6 +138,30 @@ async fn restore_all(
     };
     printer.finish();
     failure.map_or(Ok(ExitCode::SUCCESS), |reason| Err(failed(reason)))
+}
+
+/// Sends one step, and then requests its pending keys again until the nodes have read their data.
+async fn restore_step(
+    api: &ApiConnection,
+    path: &str,
+    position: &str,
+    request: &UndeleteRequest,
+) -> Result<Vec<Undeleted>, ClientError> {
+    let mut results: Vec<Undeleted> = api.client.request(&format!("{path}{position}"), request).await?;
+    loop {
+        let pending: Vec<_> = results.iter_mut().filter(|result| result.pending).take(PENDING_MAX).collect();
+        if pending.is_empty() {
+            return Ok(results);
+        }
+
+        let keys = pending.iter().map(|result| result.key.clone()).collect();
+        let again = UndeleteRequest { keys, prefix: None, version: request.version.clone(), replace: request.replace };
+        let newer: Vec<Undeleted> = api.client.request(path, &again).await?;
+        if newer.len() != pending.len() {
+            return Err(api.client.unexpected_response());
+        }
+        pending.into_iter().zip(newer).for_each(|(result, newer)| *result = newer);
+    }
 }
 
 /// `None` if the server refuses, as release 0.3.0 does.

@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep};
 
 use self::prefix::PrefixScan;
 use self::purged::PurgedView;
-use self::restore::{Choice, Restorer};
+use self::restore::{Choice, READ_WAIT, Restorer};
 use super::history;
 use super::history::check::RestoreCheck;
 use super::history::times::BucketTimes;
@@ -87,6 +87,9 @@ pub struct Undeleted {
     /// Whether this is a key, or the start of a range of keys, that was purged early or has just expired.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub purged: bool,
+    /// Whether the nodes are still reading the object's data. Request this key again to restore it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub pending: bool,
     /// Marks a last entry that is no result: the keys after `key` were not attempted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub more: bool,
@@ -263,6 +266,7 @@ pub async fn undelete(
         check: RestoreCheck::new(admin, &bucket, now_ms)?,
         replace: spec.replace,
         started_ms: started_ms.map_err(AdminError::invalid)?,
+        wait_until: Instant::now() + READ_WAIT,
     };
 
     let mut results = Vec::new();

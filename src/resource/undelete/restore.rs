@@ -23,8 +23,8 @@ const OLD_MARKER: &str = "its delete marker is not within a history: name the ke
 const IN_THE_WAY: &str = "the key has a current object or a newer version: use --replace to overwrite it";
 const BEING_READ: &str = "its data is still being verified: repeat the command for this key in a minute";
 
-/// How long a key waits for the verification of its data. It is below the timeout of a client.
-const READ_WAIT: Duration = Duration::from_secs(8);
+/// How long a request waits for the verification of data. It is well below the timeout of a client.
+pub const READ_WAIT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Which object of a key is restored.
@@ -44,6 +44,8 @@ pub struct Restorer<'a> {
     pub replace: bool,
     /// When the restore that this request continues began, in Unix milliseconds.
     pub started_ms: Option<u64>,
+    /// After this, a key whose data is still being read is reported as pending.
+    pub wait_until: Instant,
 }
 
 /// The text of a result: `Ok` if the key is back.
@@ -77,7 +79,8 @@ impl Restorer<'_> {
         };
 
         let back = outcome.is_ok();
-        Ok(Some(Undeleted { key: name, back, outcome: outcome.unwrap_or_else(|reason| reason), ..Default::default() }))
+        let outcome = outcome.unwrap_or_else(|reason| reason);
+        Ok(Some(Undeleted { key: name, back, pending: outcome == BEING_READ, outcome, ..Default::default() }))
     }
 
     async fn restore(&self, key: &ObjectKey, choice: Choice, source: UndeleteSource) -> Result<Outcome, AdminError> {
@@ -97,8 +100,10 @@ impl Restorer<'_> {
         if let Some(reason) = self.check.expiry(key, object.summary.size, &object.detail.tags) {
             return Ok(Err(reason));
         }
-        let replaces = self.replace && source.current_ms.is_some();
-        if let Some(reason) = self.data_obstacle(key, &object, replaces).await? {
+        if source.current_ms.is_some() && !self.replace {
+            return Ok(Err(IN_THE_WAY.to_owned()));
+        }
+        if let Some(reason) = self.data_obstacle(key, &object).await? {
             return Ok(Err(reason.to_owned()));
         }
 
@@ -111,23 +116,19 @@ impl Restorer<'_> {
     }
 
     /// Why the object's data is not known to be readable.
-    async fn data_obstacle(
-        &self,
-        key: &ObjectKey,
-        object: &Object,
-        must_read: bool,
-    ) -> Result<Option<&'static str>, AdminError> {
+    async fn data_obstacle(&self, key: &ObjectKey, object: &Object) -> Result<Option<&'static str>, AdminError> {
         let point = self.check.point_of(key);
         let blobs: Vec<_> = object.blobs().into_iter().map(|blob| (point, blob)).collect();
 
-        let deadline = Instant::now() + READ_WAIT;
-        while Instant::now() < deadline {
-            if let Some(unreadable) = self.check.unreadable(blobs.clone(), must_read).await? {
+        loop {
+            if let Some(unreadable) = self.check.unreadable(blobs.clone(), true).await? {
                 return Ok((!unreadable.is_empty()).then_some(UNREADABLE));
+            }
+            if Instant::now() >= self.wait_until {
+                return Ok(Some(BEING_READ));
             }
             sleep(POLL_INTERVAL).await;
         }
-        Ok(Some(BEING_READ))
     }
 
     fn undelete(&self, key: &ObjectKey, seq: Option<Seq>) -> Write {
