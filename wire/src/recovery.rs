@@ -1,6 +1,7 @@
 //! What a shard reports so that a rewind or an undelete can check a key before it changes it.
 
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 
 use crate::acl::{Acl, Grant, Grantee};
 use crate::id::BlobId;
@@ -57,6 +58,27 @@ pub struct RestoredObject {
     pub earlier: Option<ObjectAccess>,
     /// What the key's current object has, if there is one.
     pub current: Option<ObjectAccess>,
+}
+
+/// The decision about the ACL and tags of the object that a step brings back.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReviewedAccess {
+    /// The step is rejected with `SourceChanged` if this no longer matches.
+    pub basis: AccessDigest,
+    /// What the object gets in place of its own ACL and tags.
+    pub restriction: Option<ObjectAccess>,
+}
+
+/// Identifies the ACLs and tags of a restored object's record and of its key's current object.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AccessDigest([u8; 32]);
+
+impl AccessDigest {
+    pub fn of(stored: &ObjectAccess, current: Option<&ObjectAccess>) -> Self {
+        let encoded =
+            postcard::to_extend(&(stored, current), Vec::<u8>::new()).expect("ACLs and tags are always encodable");
+        Self(Sha256::digest(encoded).into())
+    }
 }
 
 /// What an undelete finds under a key.

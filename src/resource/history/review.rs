@@ -3,7 +3,7 @@
 use holdfast_wire::configuration::Document;
 use holdfast_wire::format::HISTORY_DETAIL_FORMAT;
 use holdfast_wire::history::{PlannedStep, RewindPlan};
-use holdfast_wire::recovery::{ObjectAccess, RestoredObject, StepDetail};
+use holdfast_wire::recovery::{AccessDigest, ObjectAccess, RestoredObject, ReviewedAccess, StepDetail};
 
 use super::access;
 use super::check::{RestoreCheck, UNREADABLE};
@@ -17,11 +17,14 @@ pub const NOT_KEPT: &str = "the object has left the history, or was lost in a re
 pub struct ReviewedStep {
     pub planned: PlannedStep,
     pub verdict: Result<Option<Restriction>, String>,
+    /// The ACLs and tags on which the verdict depends, if the shard can compare them.
+    pub basis: Option<AccessDigest>,
 }
 
 impl ReviewedStep {
-    pub fn restricted_access(&self) -> Option<ObjectAccess> {
-        Some(self.verdict.as_ref().ok()?.as_ref()?.access.clone())
+    pub fn access(&self) -> Option<ReviewedAccess> {
+        let restriction = self.verdict.as_ref().ok()?.as_ref().map(|restriction| restriction.access.clone());
+        Some(ReviewedAccess { basis: self.basis?, restriction })
     }
 }
 
@@ -63,6 +66,12 @@ impl<'a> PlanReview<'a> {
         let Some(unreadable) = self.check.unreadable(blobs, !is_preview).await? else { return Ok(None) };
 
         let reviewed = plan.steps.into_iter().zip(details).map(|(planned, detail)| {
+            let basis = match &detail {
+                StepDetail::Restores(object) if self.can_restrict => {
+                    Some(AccessDigest::of(&object.stored, object.current.as_ref()))
+                }
+                _ => None,
+            };
             let verdict = match detail {
                 StepDetail::Misdated { exact_ms } => Err(format!(
                     "the clock was set back after the key had changed, so its state is known only up to {}: rewind it \
@@ -76,7 +85,7 @@ impl<'a> PlanReview<'a> {
                 StepDetail::None if planned.is_lost => Err(NOT_KEPT.to_owned()),
                 StepDetail::None => Ok(None),
             };
-            ReviewedStep { planned, verdict }
+            ReviewedStep { planned, verdict, basis }
         });
         Ok(Some(reviewed.collect()))
     }

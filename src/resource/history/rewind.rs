@@ -120,7 +120,7 @@ impl RewindCounts {
 }
 
 impl RewindReport {
-    fn add(&mut self, ReviewedStep { planned, verdict }: ReviewedStep, mode: RewindMode) {
+    fn add(&mut self, ReviewedStep { planned, verdict, .. }: ReviewedStep, mode: RewindMode) {
         let PlannedStep { step, size, .. } = planned;
         let action = match (step.current, step.target) {
             (_, None) => RewindAction::Delete,
@@ -275,9 +275,9 @@ async fn apply(
         let Some(first) = open.first() else { break };
         let steps = open.iter().map(|reviewed| reviewed.planned.step.clone()).collect();
         let rewind = Rewind { bucket: bucket.id, undo_ms, steps };
-        let restrictions: Vec<_> = open.iter().map(ReviewedStep::restricted_access).collect();
-        let write = if restrictions.iter().any(Option::is_some) {
-            Write::RestrictedRewind(rewind, restrictions)
+        let reviews: Vec<_> = open.iter().map(ReviewedStep::access).collect();
+        let write = if reviews.iter().any(Option::is_some) {
+            Write::RestrictedRewind(rewind, reviews)
         } else {
             Write::Rewind(rewind)
         };

@@ -17,7 +17,7 @@ use crate::id::{BucketId, GroupId, ObjectKey, RequestId, Seq, UploadId, VersionI
 use crate::lock::{ObjectLock, Retention};
 use crate::migration::IngestVersion;
 use crate::object::{Attributes, Checksum, NewBody, Upload};
-use crate::recovery::ObjectAccess;
+use crate::recovery::ReviewedAccess;
 use crate::replication::{KeyDifferences, ReplicaRefusal, ReplicaWrite};
 use crate::split::Split;
 use crate::trailing::TrailingField;
@@ -84,8 +84,8 @@ pub enum Write {
     Rewrap(Rewrap),
     /// Gives keys the objects that they had at an earlier time.
     Rewind(Rewind),
-    /// A rewind with one entry for each step, which may give the restored object another ACL and other tags.
-    RestrictedRewind(Rewind, Vec<Option<ObjectAccess>>),
+    /// A rewind with one entry for each step, which decides the ACL and tags of the restored object.
+    RestrictedRewind(Rewind, Vec<Option<ReviewedAccess>>),
 }
 
 impl Write {

@@ -183,7 +183,7 @@ fn write(draft: &mut Draft<'_>, write: Write) -> Result<WriteOutcome, ApplyError
         Write::Replicate(replica) => replication::standby::apply(draft, &bucket, *replica),
         Write::Differs(differences) => replication::differs(draft, &bucket, differences),
         Write::Rewind(steps) => rewind::apply(draft, &bucket, steps, Vec::new()),
-        Write::RestrictedRewind(steps, restrictions) => rewind::apply(draft, &bucket, steps, restrictions),
+        Write::RestrictedRewind(steps, reviews) => rewind::apply(draft, &bucket, steps, reviews),
         Write::Rewrap(_) => unreachable!("a rewrap is applied before the checks for client writes"),
     }?;
     if let Some(growth) = growth {

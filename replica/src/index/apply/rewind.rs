@@ -7,7 +7,7 @@ use holdfast_wire::format::HISTORY_DETAIL_FORMAT;
 use holdfast_wire::history::{LEAD_MAX_MS, Rewind, RewindStep};
 use holdfast_wire::id::{BucketId, ObjectKey, Seq};
 use holdfast_wire::object::Object;
-use holdfast_wire::recovery::ObjectAccess;
+use holdfast_wire::recovery::{AccessDigest, ObjectAccess, ReviewedAccess};
 use holdfast_wire::request::{DeleteKey, Deleted, Refusal, WriteOutcome};
 
 use super::draft::Draft;
@@ -18,7 +18,7 @@ pub(super) fn apply(
     draft: &mut Draft<'_>,
     bucket: &Bucket,
     rewind: Rewind,
-    restrictions: Vec<Option<ObjectAccess>>,
+    reviews: Vec<Option<ReviewedAccess>>,
 ) -> Result<WriteOutcome, ApplyError> {
     // Without a history, the rewind could not be undone.
     if !history::is_on(draft, bucket.id) {
@@ -27,9 +27,9 @@ pub(super) fn apply(
 
     let not_before_ms = rewind.undo_ms.min(draft.place.now_ms + LEAD_MAX_MS) + 1;
     let mut keys = Vec::with_capacity(rewind.steps.len());
-    let mut restrictions = restrictions.into_iter();
+    let mut reviews = reviews.into_iter();
     for step in rewind.steps {
-        keys.push(match apply_step(draft, bucket, step, restrictions.next().flatten(), not_before_ms) {
+        keys.push(match apply_step(draft, bucket, step, reviews.next().flatten(), not_before_ms) {
             Ok(()) => Ok(Deleted::default()),
             Err(ApplyError::Refused(refusal)) => Err(refusal),
             Err(ApplyError::Failed(error)) => return Err(error.into()),
@@ -42,7 +42,7 @@ fn apply_step(
     draft: &mut Draft<'_>,
     bucket: &Bucket,
     step: RewindStep,
-    restriction: Option<ObjectAccess>,
+    review: Option<ReviewedAccess>,
     not_before_ms: u64,
 ) -> Result<(), ApplyError> {
     held(draft, bucket, &step.key)?;
@@ -55,11 +55,18 @@ fn apply_step(
         None => None,
     };
 
-    if let Some((source, ObjectAccess { acl, tags })) = source.as_mut().zip(restriction) {
-        source.detail.acl = acl;
-        source.detail.tags = tags;
+    if let Some((source, review)) = source.as_mut().zip(review) {
+        // A client may have changed tags or grants since the plan, which leaves the sequence numbers as they are.
+        let current_access = current.as_ref().map(ObjectAccess::of);
+        if review.basis != AccessDigest::of(&ObjectAccess::of(source), current_access.as_ref()) {
+            return Err(Refusal::SourceChanged.into());
+        }
+        if let Some(ObjectAccess { acl, tags }) = review.restriction {
+            source.detail.acl = acl;
+            source.detail.tags = tags;
+        }
     }
-    // A client may have revoked a grant since the plan, which leaves the sequence number as it is.
+    // A step that was planned before the cluster was finalized has no review.
     if draft.format() >= HISTORY_DETAIL_FORMAT
         && source.as_ref().zip(current.as_ref()).is_some_and(|(source, current)| adds_grant(bucket, source, current))
     {

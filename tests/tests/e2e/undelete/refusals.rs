@@ -98,16 +98,52 @@ async fn nothing_is_restored_to_the_bucket_of_a_deleted_claim() -> Test {
     is_refused_under(rule, "reclaimPolicy").await
 }
 
-#[tokio::test]
-async fn a_rewind_makes_nothing_more_public_than_it_was_or_is() -> Test {
-    let (site, mut s3) = start(single(1, &[])).await?;
+/// Lets everybody read the objects that have the tag `public=yes`.
+async fn open_by_tag(s3: &mut Raw) -> Test {
     let statement = json!({
         "Effect": "Allow", "Principal": "*", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::bkt/*",
         "Condition": { "StringEquals": { "s3:ExistingObjectTag/public": "yes" } },
     });
     let policy = json!({ "Version": "2012-10-17", "Statement": [statement] });
-    done(&mut s3, Call::bucket(Method::DELETE, BUCKET).query("publicAccessBlock", "")).await?;
-    done(&mut s3, document(Method::PUT, BUCKET, "policy", policy.to_string())).await?;
+    done(s3, Call::bucket(Method::DELETE, BUCKET).query("publicAccessBlock", "")).await?;
+    done(s3, document(Method::PUT, BUCKET, "policy", policy.to_string())).await?;
+    Ok(())
+}
+
+/// Each removal comes before the plan, between the plan and the write, or after the write. It must last in every case.
+#[tokio::test]
+async fn a_tag_that_is_removed_during_a_rewind_does_not_come_back() -> Test {
+    let (site, mut s3) = start(single(1, &[])).await?;
+    open_by_tag(&mut s3).await?;
+    let keys: Vec<String> = (0..60).map(|number| format!("k{number}")).collect();
+    for key in &keys {
+        done(&mut s3, put(BUCKET, key, body::make(1, LARGE)).header("x-amz-tagging", "public=yes")).await?;
+    }
+    let rewind = rewind_to_now(&site).await?;
+    for key in &keys {
+        done(&mut s3, put(BUCKET, key, "bad").header("x-amz-tagging", "public=yes")).await?;
+    }
+
+    let untag = async {
+        for key in &keys {
+            done(&mut s3, delete(BUCKET, key).query("tagging", "")).await?;
+        }
+        Ok::<(), Failure>(())
+    };
+    let ((code, printed), ()) = tokio::try_join!(site.attempt(&rewind), untag)?;
+    must(code == Some(0) || printed.contains("a client changed the key"), printed)?;
+
+    for key in &keys {
+        let tags = done(&mut s3, get(BUCKET, key).query("tagging", "")).await?.text();
+        must(!tags.contains("yes"), format!("{key} is public again"))?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_rewind_makes_nothing_more_public_than_it_was_or_is() -> Test {
+    let (site, mut s3) = start(single(1, &[])).await?;
+    open_by_tag(&mut s3).await?;
     for key in ["public", "closed"] {
         let public = put(BUCKET, key, "good").header("x-amz-acl", "public-read");
         done(&mut s3, public.header("x-amz-tagging", "public=yes")).await?;
