@@ -29,7 +29,7 @@ use holdfast_wire::bucket::{AckMode, Bucket};
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BucketId, GroupId, RequestId};
 use holdfast_wire::replication::SiteRole;
-use holdfast_wire::request::Response;
+use holdfast_wire::request::{Response, TrailingField};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use tokio::time::{Instant, sleep, timeout_at};
@@ -51,6 +51,9 @@ const SPLIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 pub struct ShardCommand {
     pub group: GroupId,
     pub command: Command,
+    /// The format that the root group has committed. The shard is raised to it first, so it never gets a bucket, and
+    /// with it writes, in an older format.
+    pub format: TrailingField<u8>,
 }
 
 /// The locks that order the root leader's operations.
@@ -158,9 +161,13 @@ pub async fn push(
     let propose = |leader: Arc<NodeLink>, within| async move {
         let command = command.clone();
         if !leader.local {
-            return member.ask_peer(leader.node, SHARD, &ShardCommand { group, command }, within).await;
+            let format = TrailingField(member.root_format());
+            return member.ask_peer(leader.node, SHARD, &ShardCommand { group, command, format }, within).await;
         }
-        Ok(member.group(group)?.propose(None, command, AckMode::Majority, Instant::now() + within).await?.outcome)
+
+        let shard = member.group(group)?;
+        shard.adopt_format(member.root_format())?;
+        Ok(shard.propose(None, command, AckMode::Majority, Instant::now() + within).await?.outcome)
     };
     member.router().at_leader(group, ATTEMPT_TIMEOUT, deadline, propose).await.map_err(|error| {
         tracing::info!(%group, %error, "timed out sending a command to a shard");

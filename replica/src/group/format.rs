@@ -14,6 +14,11 @@ impl RaftGroup {
         self.format.cluster().unwrap_or_default().max(BASELINE)
     }
 
+    /// Makes a format that the root group has committed due at once, without waiting for a heartbeat to report it.
+    pub fn adopt_format(&self, committed: Option<u8>) -> Result<(), CallError> {
+        committed.map_or(Ok(()), |format| self.format.adopt(format)).map_err(CallError::unavailable)
+    }
+
     /// Raises the group to at least `format`, which every process must read. This member must lead unless the group has
     /// that format already.
     pub async fn raise_format(&self, format: u8, deadline: Instant) -> Result<(), CallError> {

@@ -341,6 +341,8 @@ async fn transfer(handler: Arc<Handler>, head: Bytes) -> PeerResult {
 async fn shard(handler: Arc<Handler>, head: Bytes) -> PeerResult {
     let ask: ShardCommand = decode(&head)?;
     let group = handler.member.group(ask.group)?;
+    group.adopt_format(ask.format.0)?;
+
     let deadline = Instant::now() + Duration::from_secs(2);
     let proposed = group.propose(None, ask.command, AckMode::Majority, deadline).await?;
     Ok((encode(&proposed.outcome), Body::empty()))

@@ -91,8 +91,6 @@ impl RootWorker {
                 let (layout, replicas) = self.initial.clone().ok_or_else(no_layout)?;
                 // The founders have raised their directories to the newest format that all of them read.
                 root.raise_format(self.coordinator.format.founding(), deadline).await?;
-                // Otherwise the shards would take their first writes in an older format.
-                self.coordinator.format.adopt(root.index().format()).map_err(CallError::unavailable)?;
                 propose(member, None, RootCommand::Genesis { cluster: member.cluster(), layout, replicas }, deadline)
                     .await?;
             }

@@ -119,6 +119,20 @@ async fn a_new_cluster_has_the_newest_format_that_all_founders_read() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn no_shard_of_a_new_cluster_gets_a_bucket_in_an_older_format() {
+    let mut cluster = Cluster::prepare(3, NodeConfig::default());
+    cluster.config.shards = 6;
+    for at in 0..3 {
+        cluster.start_node(at).await;
+    }
+    let bucket = cluster.create_bucket("first").await.id;
+
+    for group in (0..3).flat_map(|at| cluster.host(at).groups()) {
+        assert!(group.index().bucket(bucket).is_none() || group.index().format() == NEWEST, "group {}", group.id());
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn no_request_of_the_previous_release_raises_the_format_beyond_its_own() {
     let cluster = Cluster::upgraded().await;
     cluster.delete_with_parts("many", 1600).await;
