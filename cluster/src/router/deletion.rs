@@ -217,6 +217,8 @@ impl Deletion {
                     self.separated.insert(at);
                     continue;
                 }
+                // No gateway has sent this placeholder, so the leader has withheld the key at the limit of rows.
+                Err(Refusal::NoSuchVersion) => Err(RouteError::Refused(Refusal::QuotaExceeded)),
                 Err(Refusal::NoSuchBucket) => Err(RouteError::NoSuchBucket),
                 Err(refusal) => Err(RouteError::Refused(refusal)),
             };

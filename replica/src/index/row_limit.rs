@@ -8,7 +8,7 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Versioning;
 use holdfast_wire::format::HISTORY_DETAIL_FORMAT;
 use holdfast_wire::id::ObjectKey;
-use holdfast_wire::request::Write;
+use holdfast_wire::request::{DeleteKey, Write};
 use holdfast_wire::usage::Quota;
 
 use super::{Index, IndexError, versions};
@@ -26,8 +26,10 @@ fn limit_of(quota: Quota) -> Option<u64> {
 }
 
 impl Index {
-    /// Whether the write would add such a row although the bucket has as many as its quota allows.
-    pub fn exceeds_row_limit(&self, bucket: &Bucket, write: &Write) -> Result<bool, IndexError> {
+    /// Returns whether the write must be refused, because it would add such a row although the bucket has as many as its
+    /// quota allows. In a delete, such keys become [placeholders](DeleteKey::placeholder), and it is refused only if no
+    /// other key is left.
+    pub fn enforce_row_limit(&self, bucket: &Bucket, write: &mut Write) -> Result<bool, IndexError> {
         let quota = bucket.configuration.quota.unwrap_or_default();
         let Some(limit) = limit_of(quota) else { return Ok(false) };
         let usage = self.usage(bucket.id);
@@ -50,31 +52,36 @@ impl Index {
             }
             Write::Delete { keys, .. } if is_versioned => {
                 let is_history_full = quota.bytes.is_some() && self.uncharged_changes(bucket) >= limit;
-                for delete in keys {
+                let mut excess = Vec::new();
+                for (at, delete) in keys.iter().enumerate().filter(|(_, delete)| !delete.is_placeholder()) {
                     let adds_row = match delete.version {
                         None => is_full && is_absent(&delete.key)?,
-                        // The batch may add the marker that it then removes.
-                        Some(_)
-                            if is_history_full
-                                && keys.iter().any(|it| it.version.is_none() && it.key == delete.key) =>
-                        {
-                            true
-                        }
-                        Some(version) if is_history_full => {
-                            let newest =
-                                versions::newest(self.reader().rows(), bucket.id, delete.key.as_str().as_bytes())?;
-                            newest.is_some_and(|newest| newest.summary.marker && newest.summary.version() == version)
-                        }
-                        Some(_) => false,
+                        Some(_) => is_history_full && self.removes_newest_marker(bucket, delete, keys)?,
                     };
-                    if adds_row {
-                        return Ok(true);
-                    }
+                    excess.extend(adds_row.then_some(at));
                 }
-                false
+
+                for &at in &excess {
+                    keys[at] = DeleteKey::placeholder(keys[at].key.clone());
+                }
+                !excess.is_empty() && keys.iter().all(DeleteKey::is_placeholder)
             }
             _ => false,
         })
+    }
+
+    fn removes_newest_marker(
+        &self,
+        bucket: &Bucket,
+        delete: &DeleteKey,
+        batch: &[DeleteKey],
+    ) -> Result<bool, IndexError> {
+        // The batch may add the marker that it then removes.
+        if batch.iter().any(|other| other.version.is_none() && other.key == delete.key) {
+            return Ok(true);
+        }
+        let newest = versions::newest(self.reader().rows(), bucket.id, delete.key.as_str().as_bytes())?;
+        Ok(newest.is_some_and(|newest| newest.summary.marker && Some(newest.summary.version()) == delete.version))
     }
 
     fn uncharged_changes(&self, bucket: &Bucket) -> u64 {

@@ -33,7 +33,8 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
         let leader = group.leader().filter(|leader| *leader != handler.member.id());
         return Err(CallError::NotLeader { leader });
     }
-    let (mut id, write) = (request.request, request.write);
+    let mut id = request.request;
+    let mut write = request.write;
     let Some(bucket) = group.index().bucket(write.bucket()) else {
         // The shard's copy of the bucket may not be applied yet. The state at the read index decides.
         return Box::pin(refuse_unknown_bucket(&group, &write, deadline)).await;
@@ -74,7 +75,7 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
     let mut full = false;
     if bounded {
         // The retry of a write that was applied must get its outcome.
-        if group.index().exceeds_row_limit(&bucket, &write).map_err(CallError::unavailable)?
+        if group.index().enforce_row_limit(&bucket, &mut write).map_err(CallError::unavailable)?
             && matches!(repeat::recognize(&group, id)?, Attempt::New(_))
         {
             return Ok(Response::Written {

@@ -2,6 +2,7 @@
 //! processes were killed. The simulation and `replica/src/index` test their expiry.
 
 mod refusals;
+mod row_limit;
 
 use std::time::Duration;
 

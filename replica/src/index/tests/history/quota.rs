@@ -30,7 +30,9 @@ fn shard(is_finalized: bool) -> Shard {
 
 /// Checks and applies a write as a leader does.
 fn is_accepted(shard: &mut Shard, command: Command) -> bool {
-    !shard.index.exceeds_row_limit(&shard.home, command.write().unwrap()).unwrap()
+    let mut limited = command.write().unwrap().clone();
+    !shard.index.enforce_row_limit(&shard.home, &mut limited).unwrap()
+        && command.write() == Some(&limited)
         && !matches!(shard.apply(command), CommandOutcome::Written(WriteOutcome::Refused(_)))
 }
 
