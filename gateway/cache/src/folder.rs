@@ -68,7 +68,8 @@ impl FolderTier {
             EvictionListener,
         );
         let folder = Self { files, path, index, lanes };
-        let (files, path) = (folder.files.clone(), folder.path.clone());
+        let files = folder.files.clone();
+        let path = folder.path.clone();
         let found = folder.lanes[0].run(move || {
             files.create_dir_all(&path)?;
             files.read_dir(&path)
@@ -115,7 +116,8 @@ impl FolderTier {
         name: BlockName,
         work: impl FnOnce(&dyn Files, &Path) -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
-        let (files, path) = (self.files.clone(), self.path.join(format!("{name}{SUFFIX}")));
+        let files = self.files.clone();
+        let path = self.path.join(format!("{name}{SUFFIX}"));
         self.lanes[usize::from(name.0[0]) % LANES].run(move || work(&*files, &path)).await
     }
 }
@@ -184,7 +186,8 @@ mod tests {
     #[tokio::test]
     async fn a_folder_keeps_what_fits_and_is_found_again() {
         let dir = tempfile::tempdir().unwrap();
-        let (files, path): (Arc<dyn Files>, _) = (Arc::new(RealFiles), dir.path().join("a/b"));
+        let files: Arc<dyn Files> = Arc::new(RealFiles);
+        let path = dir.path().join("a/b");
         let open = async || FolderTier::open(files.clone(), path.clone(), 16 * BLOCK).await.unwrap();
         let folder = open().await;
         for number in 0..40 {
@@ -210,7 +213,8 @@ mod tests {
     #[tokio::test]
     async fn what_was_replaced_or_removed_is_not_given() {
         let dir = tempfile::tempdir().unwrap();
-        let (files, path): (Arc<dyn Files>, _) = (Arc::new(RealFiles), dir.path().to_owned());
+        let files: Arc<dyn Files> = Arc::new(RealFiles);
+        let path = dir.path().to_owned();
         let folder = FolderTier::open(files.clone(), path.clone(), 64 * BLOCK).await.unwrap();
         folder.put(name(99), bytes(1)).await.unwrap();
         folder.put(name(99), bytes(2)).await.unwrap();

@@ -64,7 +64,8 @@ impl Replicator {
                 step.version().map(|it| vec![VersionId::Of(it.object.summary.seq), VersionId::Null]).unwrap_or_default()
             }
         };
-        let (view, now_ms) = (self.router().key_view(bucket, key, &named).await?, self.lock_time_ms());
+        let view = self.router().key_view(bucket, key, &named).await?;
+        let now_ms = self.lock_time_ms();
         let kept = step.version().map(|it| it.object.summary.seq);
         let removes_top = matches!(step, SentStep::Newest(_)) && view.newest.as_ref().map(|it| it.summary.seq) > kept;
         let losses = if removes_top && bucket.versioning() != Versioning::Off {
@@ -232,7 +233,8 @@ impl Replicator {
         };
         let (mut losses, mut after) = (Vec::new(), Seq { group: GroupId(u32::MAX), index: u64::MAX });
         loop {
-            let (page, now_ms) = (list(Some((key.to_string(), after))).await?, self.lock_time_ms());
+            let page = list(Some((key.to_string(), after))).await?;
+            let now_ms = self.lock_time_ms();
             let own = page.records.iter().filter(|record| record.key == *key);
             losses.extend(own.filter_map(|it| Loss::in_step(step, (&it.summary, &it.lock), now_ms)));
             let goes_on = |last: &&ListedRecord| {
