@@ -7,6 +7,7 @@ mod former;
 mod propose;
 mod quiescence;
 pub(crate) mod quorum;
+mod read_ahead;
 mod read_index;
 mod round;
 mod time;
@@ -48,6 +49,7 @@ use crate::raft::log::LogStore;
 use crate::raft::machine::{Machine, OnEffects, Raft};
 use crate::raft::message::{RoundQuery, RoundResponse};
 use crate::raft::network::GroupNetwork;
+use crate::raft::read_ahead::ReadAhead;
 use crate::raft::types::{Types, position};
 
 use barrier::BarrierGate;
@@ -75,6 +77,7 @@ pub struct RaftGroup {
     raft: Raft,
     index: Index,
     index_syncs: Lane,
+    read_ahead: Arc<ReadAhead>,
     log: GroupLog,
     applied: watch::Receiver<u64>,
     early: EarlyAcks,
@@ -143,6 +146,8 @@ pub struct GroupParts<'a> {
     pub log_reads: Lane,
     /// Runs the blocking syncs of the index.
     pub index_syncs: Lane,
+    /// Loads rows of `index` before they are needed.
+    pub read_ahead: Arc<ReadAhead>,
     /// How long entries take to apply, in all groups of the node.
     pub apply_times: Arc<Histogram>,
     /// The format version of the data directory.
@@ -176,6 +181,7 @@ impl RaftGroup {
             on_effects,
             log_reads,
             index_syncs,
+            read_ahead,
             apply_times,
             format,
             shown,
@@ -195,7 +201,7 @@ impl RaftGroup {
         let (applied_sender, applied) = watch::channel(0);
         let commits = Arc::new(CommitTracker::default());
         let machine = Machine::new(
-            index.clone(),
+            read_ahead.clone(),
             applied_sender,
             commits.clone(),
             format.clone(),
@@ -237,6 +243,7 @@ impl RaftGroup {
             raft,
             index,
             index_syncs,
+            read_ahead,
             log: group_log,
             applied,
             early,

@@ -48,6 +48,7 @@ impl RaftGroup {
         ack: AckMode,
         deadline: Instant,
     ) -> Result<Proposed, CallError> {
+        self.read_ahead_of_cleanup(&command, deadline).await?;
         self.propose_with(None, request, command, ack, deadline).await
     }
 

@@ -36,6 +36,10 @@ use super::feed::ReaderId;
 
 /// The format versions that an envelope can have. A replica stops at any other entry, so it cannot diverge.
 const FORMAT_VERSIONS: RangeInclusive<u8> = 1..=holdfast_wire::format::NEWEST;
+/// The variant index of [`Command::Write`].
+const WRITE: u32 = 0;
+/// The variant index of [`Command::AttributedWrite`].
+const ATTRIBUTED_WRITE: u32 = 14;
 /// The variant index of [`Command::CodedWrite`].
 const CODED_WRITE: u32 = 20;
 
@@ -64,33 +68,42 @@ impl Envelope {
     /// Returns the request ID in `bytes` and whether they are a client write, without decoding the rest. Returns `None`
     /// if they are not an envelope.
     pub fn peek(bytes: &[u8]) -> Option<(Option<RequestId>, bool)> {
-        /// The variant index of [`Command::Write`].
-        const WRITE: u32 = 0;
-        /// The variant index of [`Command::AttributedWrite`].
-        const ATTRIBUTED_WRITE: u32 = 14;
         /// The variant index of [`Command::PinnedWrite`].
         const PINNED_WRITE: u32 = 23;
-        let (request, command) = Self::head(bytes)?;
+        let (request, command, _) = Self::head(bytes)?;
         Some((request, matches!(command, WRITE | ATTRIBUTED_WRITE | CODED_WRITE | PINNED_WRITE)))
     }
 
     /// Whether `bytes` are a coded write. The rest of the envelope is not decoded.
     pub fn is_coded_write(bytes: &[u8]) -> bool {
-        Self::head(bytes).is_some_and(|(_, command)| command == CODED_WRITE)
+        Self::head(bytes).is_some_and(|(_, command, _)| command == CODED_WRITE)
     }
 
     /// Whether `bytes` are a command that splits a shard. The rest of the envelope is not decoded.
     pub fn splits(bytes: &[u8]) -> bool {
         /// The variant index of [`Command::Split`].
         const SPLIT: u32 = 12;
-        Self::head(bytes).is_some_and(|(_, command)| command == SPLIT)
+        Self::head(bytes).is_some_and(|(_, command, _)| command == SPLIT)
     }
 
-    /// The request ID and the variant index of the command.
-    fn head(bytes: &[u8]) -> Option<(Option<RequestId>, u32)> {
+    /// Whether `bytes` are a delete of several keys or a [cleanup](Command::is_cleanup). The keys are not decoded.
+    pub fn is_batch(bytes: &[u8]) -> bool {
+        /// The variant indexes of the cleanups.
+        const CLEANUPS: [u32; 4] = [5, 9, 26, 28];
+        /// The variant index of [`Write::Delete`].
+        const DELETE: u32 = 1;
+        match Self::head(bytes) {
+            Some((_, WRITE | ATTRIBUTED_WRITE, write)) => postcard::take_from_bytes::<(u32, BucketId, usize)>(write)
+                .is_ok_and(|((kind, _, keys), _)| kind == DELETE && keys > 1),
+            head => head.is_some_and(|(_, command, _)| CLEANUPS.contains(&command)),
+        }
+    }
+
+    /// The request ID, the variant index of the command, and the command's encoded fields.
+    fn head(bytes: &[u8]) -> Option<(Option<RequestId>, u32, &[u8])> {
         let (_, rest) = bytes.split_first().filter(|(format, _)| FORMAT_VERSIONS.contains(format))?;
-        let ((request, _now_ms, command), _) = postcard::take_from_bytes::<(_, u64, u32)>(rest).ok()?;
-        Some((request, command))
+        let ((request, _now_ms, command), fields) = postcard::take_from_bytes::<(_, u64, u32)>(rest).ok()?;
+        Some((request, command, fields))
     }
 
     pub fn decode(bytes: &[u8]) -> Result<Self, EnvelopeDecodeError> {

@@ -28,6 +28,7 @@ mod objects;
 mod pending;
 mod pins;
 mod quotas;
+mod read_ahead;
 mod repeats;
 mod replication;
 mod rewrap;

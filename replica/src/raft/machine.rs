@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
-use futures::{Stream, StreamExt};
+use futures::{FutureExt, Stream, StreamExt};
 use holdfast_wire::histogram::Histogram;
 use openraft::EntryPayload;
 use openraft::alias::{SnapshotMetaOf, SnapshotOf};
@@ -13,10 +13,15 @@ use tokio::task::yield_now;
 use tokio::time::Instant;
 
 use super::commit_tracker::CommitTracker;
+use super::read_ahead::ReadAhead;
 use super::types::{self, LogId, MemberSets, StoredMembership, Types};
-use crate::file::Lane;
+use crate::file::{Lane, blocking};
 use crate::format::Format;
-use crate::index::{Applied, CommittedEntry, Effects, Index, IndexError, IndexSnapshot, Installer};
+use crate::index::command::Envelope;
+use crate::index::{Applied, CommittedEntry, Effects, Index, IndexError, IndexSnapshot, Installer, Lookup};
+
+/// A [`Window`] ends once it has this many entries or lookups.
+const WINDOW_SIZE: usize = 64;
 
 /// One group's Raft.
 pub type Raft = openraft::Raft<Types, Machine>;
@@ -32,9 +37,17 @@ pub enum SnapshotData {
 /// Called with the log index of an applied entry and its effects outside the index.
 pub type OnEffects = Arc<dyn Fn(u64, Effects) + Send + Sync>;
 
+/// Consecutive entries whose rows are read ahead together.
+#[derive(Default)]
+struct Window {
+    entries: Vec<EntryResponder<Types>>,
+    lookups: Vec<Lookup>,
+}
+
 /// One group's state machine.
 pub struct Machine {
     index: Index,
+    read_ahead: Arc<ReadAhead>,
     applied: watch::Sender<u64>,
     commits: Arc<CommitTracker>,
     format: Arc<Format>,
@@ -44,10 +57,11 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// Creates the state machine over `index`. `applied` follows the applied log index, and `commits` is updated before
-    /// it. The format version that snapshot rows require is reported to `format`. Disk syncs run on `syncs`.
+    /// Creates the state machine over the index of `read_ahead`. `applied` follows the applied log index, and `commits`
+    /// is updated before it. The format version that snapshot rows require is reported to `format`.
+    /// Disk syncs run on `syncs`.
     pub fn new(
-        index: Index,
+        read_ahead: Arc<ReadAhead>,
         applied: watch::Sender<u64>,
         commits: Arc<CommitTracker>,
         format: Arc<Format>,
@@ -55,12 +69,84 @@ impl Machine {
         syncs: Lane,
         apply_times: Arc<Histogram>,
     ) -> Self {
-        Self { index, applied, commits, format, on_effects, syncs, apply_times }
+        let index = read_ahead.index().clone();
+        Self { index, read_ahead, applied, commits, format, on_effects, syncs, apply_times }
+    }
+
+    /// Collects `first` and the entries that are ready behind it.
+    fn window<S>(&self, first: EntryResponder<Types>, others: &mut S) -> io::Result<Window>
+    where
+        S: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin,
+    {
+        let mut window = Window::default();
+        let mut next = Some(first);
+        while let Some(entry) = next.take() {
+            if let Some(Ok(envelope)) = command_of(&entry).map(Envelope::decode) {
+                window.lookups.extend(self.index.lookups(&envelope.command, envelope.now_ms));
+            }
+            window.entries.push(entry);
+
+            if window.entries.len().max(window.lookups.len()) < WINDOW_SIZE {
+                next = others.next().now_or_never().flatten().transpose()?;
+            }
+        }
+        Ok(window)
+    }
+
+    async fn apply_window(&self, window: Window) -> io::Result<()> {
+        let is_cold = self.read_ahead.before_apply(window.lookups).await;
+        for entry in window.entries {
+            // A batch may read many rows that were not predicted.
+            let may_wait = is_cold && command_of(&entry).is_some_and(Envelope::is_batch);
+            self.apply_entry(entry, may_wait).await?;
+        }
+        Ok(())
+    }
+
+    /// With `may_wait`, the thread hands its other tasks over first.
+    async fn apply_entry(&self, (entry, responder): EntryResponder<Types>, may_wait: bool) -> io::Result<()> {
+        let position = types::position(&entry.log_id);
+        let what = match &entry.payload {
+            EntryPayload::Blank => CommittedEntry::Blank,
+            EntryPayload::Normal(proposal) => CommittedEntry::Command(&proposal.0),
+            EntryPayload::Membership(membership) => {
+                CommittedEntry::Membership(types::members(Some(position), membership).encode())
+            }
+        };
+        self.commits.announce(position.index);
+        while self.index.prepare_for(&what).map_err(io_error)? {
+            yield_now().await;
+        }
+
+        let began = Instant::now();
+        let apply = || self.index.apply(position, what).map_err(io_error);
+        let (outcome, effects) = if may_wait { blocking(apply)? } else { apply()? };
+        let elapsed = began.elapsed();
+        self.apply_times.record(elapsed);
+        self.read_ahead.observe(elapsed);
+
+        // Report effects before the entry counts as applied: a reader that sees the index must also see which blobs
+        // are missing for it.
+        if !effects.is_empty() {
+            (self.on_effects)(position.index, effects);
+        }
+        self.applied.send_replace(position.index);
+        if let Some(responder) = responder {
+            responder.send(outcome);
+        }
+        Ok(())
     }
 
     fn publish(&self) {
         let index = self.index.applied().position.map_or(0, |position| position.index);
         self.applied.send_replace(index);
+    }
+}
+
+fn command_of((entry, _): &EntryResponder<Types>) -> Option<&[u8]> {
+    match &entry.payload {
+        EntryPayload::Normal(proposal) => Some(&proposal.0[..]),
+        EntryPayload::Blank | EntryPayload::Membership(_) => None,
     }
 }
 
@@ -86,35 +172,18 @@ impl RaftStateMachine<Types> for Machine {
         Ok((meta.last_log_id, meta.last_membership))
     }
 
-    async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>
+    async fn apply<S>(&mut self, entries: S) -> io::Result<()>
     where
         S: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin + Send,
     {
+        let mut entries = entries.fuse();
         while let Some(next) = entries.next().await {
-            let (entry, responder) = next?;
-            let position = types::position(&entry.log_id);
-            let what = match &entry.payload {
-                EntryPayload::Blank => CommittedEntry::Blank,
-                EntryPayload::Normal(proposal) => CommittedEntry::Command(&proposal.0),
-                EntryPayload::Membership(membership) => {
-                    CommittedEntry::Membership(types::members(Some(position), membership).encode())
-                }
-            };
-            self.commits.announce(position.index);
-            while self.index.prepare_for(&what).map_err(io_error)? {
-                yield_now().await;
-            }
-            let began = Instant::now();
-            let (outcome, effects) = self.index.apply(position, what).map_err(io_error)?;
-            self.apply_times.record(began.elapsed());
-            // Report effects before the entry counts as applied: a reader that sees the index must also see which blobs
-            // are missing for it.
-            if !effects.is_empty() {
-                (self.on_effects)(position.index, effects);
-            }
-            self.applied.send_replace(position.index);
-            if let Some(responder) = responder {
-                responder.send(outcome);
+            let next = next?;
+            if self.read_ahead.is_due(command_of(&next).is_some_and(Envelope::is_batch)) {
+                let window = self.window(next, &mut entries)?;
+                Box::pin(self.apply_window(window)).await?;
+            } else {
+                self.apply_entry(next, false).await?;
             }
         }
         Ok(())

@@ -8,4 +8,5 @@ pub mod machine;
 pub mod message;
 pub mod network;
 mod piggyback;
+pub mod read_ahead;
 pub mod types;

@@ -68,6 +68,8 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
     {
         return Err(CallError::NoSpace);
     }
+    group.read_ahead_of_write(&write, deadline).await?;
+
     let feed = group.index().feed(bucket.id).map(|feed| feed.extent).filter(|feed| feed.enabled);
     let pin = request.pin.0;
     let actor = request.actor.0.filter(|_| feed.is_some());

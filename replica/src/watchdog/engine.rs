@@ -80,6 +80,10 @@ impl Engine for WatchedEngine<dyn Engine> {
         self.watchdog.workers.run(|| self.inner.reclaim(bytes));
     }
 
+    fn opens_files(&self) -> bool {
+        self.inner.opens_files()
+    }
+
     fn leave(&self) {
         self.inner.leave();
     }

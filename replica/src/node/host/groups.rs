@@ -8,7 +8,7 @@ use holdfast_cluster::worker::{Activity, Next, Worker};
 use holdfast_wire::heartbeat::Layout;
 use holdfast_wire::histogram::Histogram;
 use holdfast_wire::id::GroupId;
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 use tokio::time::sleep;
 
 use super::hosted::HostedGroups;
@@ -17,6 +17,7 @@ use crate::format::Format;
 use crate::group::{GroupParts, Guards, RaftGroup, ReadRounds, Timings};
 use crate::index::{Effects, Index};
 use crate::node::{NodeConfig, NodeIdentity};
+use crate::raft::read_ahead::{NODE_THREADS, ReadAhead};
 
 /// A group may have to wait for its parent or for a sweep before it can start, and no event signals that.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -36,6 +37,7 @@ pub(super) struct GroupStarter {
     log_reads: Lane,
     /// Syncs an index before its log is purged.
     index_syncs: Lane,
+    read_ahead_threads: Arc<Semaphore>,
     format: Arc<Format>,
     apply_times: Arc<Histogram>,
 }
@@ -86,6 +88,7 @@ impl GroupStarter {
             ),
             log_reads: files.lane("log-read"),
             index_syncs: files.lane("index-sync"),
+            read_ahead_threads: Arc::new(Semaphore::new(NODE_THREADS)),
             format,
             apply_times,
             hosted,
@@ -142,6 +145,7 @@ impl GroupStarter {
             past,
             own: member.id(),
             log: &hosted.log,
+            read_ahead: Arc::new(ReadAhead::new(index.clone(), self.read_ahead_threads.clone())),
             index,
             client: member.client().clone(),
             peers: member.peers().clone(),
