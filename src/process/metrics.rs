@@ -53,10 +53,21 @@ pub fn router(page: &mut MetricsPage<'_>, counted: &RouterMetrics) -> fmt::Resul
         ("holdfast_router_hedges_won_total", "Hedged reads that responded first.", &counted.hedges_won),
         ("holdfast_router_continuations_total", "Downloads resumed from another replica.", &counted.continuations),
         ("holdfast_router_unknown_total", "Writes whose outcome stayed unknown.", &counted.unknown),
+        ("holdfast_router_disk_waits_total", "Writes that have waited for room on the disks.", &counted.disk_waits),
     ];
     for (name, help, counter) in counters {
         page.counter(name, help, unlabeled(counter.load(Ordering::Relaxed)))?;
     }
+
+    let waiting = counted.disk_waiting.load(Ordering::Relaxed);
+    page.gauge("holdfast_router_disk_waiting", "Writes that are waiting for room on the disks.", unlabeled(waiting))?;
+    let waited = counted.disk_wait_ms.load(Ordering::Relaxed) as f64 / 1000.0;
+    page.counter(
+        "holdfast_router_disk_wait_seconds_total",
+        "Time that writes have waited for room.",
+        unlabeled(waited),
+    )?;
+
     let by_cause = RetryCause::ALL.map(|cause| (vec![("cause", cause.as_str().to_owned())], counted.slow_downs(cause)));
     page.counter("holdfast_router_slow_downs_total", "Requests answered with 503, by cause.", by_cause)
 }

@@ -26,6 +26,8 @@ pub enum PlantedBug {
     StaleList,
     /// A cached record is used without checking for a newer one.
     CacheUnchecked,
+    /// Writes begin at once, however long the backlog of their disks is.
+    AdmitsEverything,
     /// Garbage collection removes a blob that an upload in progress will reference.
     CollectsUploads,
     /// A shard accepts keys that belong to another shard.
@@ -192,7 +194,7 @@ pub enum PlantedBug {
 
 impl PlantedBug {
     /// Every bug, by its name.
-    pub const ALL: [(&'static str, Self); 92] = [
+    pub const ALL: [(&'static str, Self); 93] = [
         ("vote-unsynced", Self::VoteUnsynced),
         ("entries-unsynced", Self::EntriesUnsynced),
         ("name-unsynced", Self::NameUnsynced),
@@ -204,6 +206,7 @@ impl PlantedBug {
         ("corrupt-as-torn", Self::CorruptAsTorn),
         ("stale-list", Self::StaleList),
         ("cache-unchecked", Self::CacheUnchecked),
+        ("admits-everything", Self::AdmitsEverything),
         ("collects-uploads", Self::CollectsUploads),
         ("range-unchecked", Self::RangeUnchecked),
         ("applied-twice", Self::AppliedTwice),

@@ -18,6 +18,7 @@ use super::bucket_cache::BucketCache;
 use super::metrics::{RetryCause, RouterMetrics};
 use super::scatter::PlanCache;
 use super::{RouteError, RouterOptions};
+use crate::admission::DiskGate;
 use crate::hedge::{HedgeBudget, P95};
 use crate::membership::{Leader, Membership, MembershipView, NodeLink, OpenCall};
 
@@ -46,6 +47,7 @@ pub(super) struct RouterCore {
     pub metrics: Arc<RouterMetrics>,
     pub buckets: BucketCache,
     pub plans: PlanCache,
+    pub gate: DiskGate,
     pub budget: Mutex<HedgeBudget>,
     paces: [AtomicU32; 4],
     /// A counter whose mixed values are random enough for choosing replicas, without a system call for each.
@@ -69,6 +71,7 @@ impl RouterCore {
             metrics,
             buckets,
             plans: PlanCache::default(),
+            gate: DiskGate::default(),
             budget,
             paces,
             dice,

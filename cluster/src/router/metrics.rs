@@ -19,11 +19,13 @@ pub enum RetryCause {
     Overloaded,
     /// A request or response was malformed.
     Malformed,
+    /// The disks had no room for a write in time, or too many writes were waiting for them.
+    DiskBacklog,
 }
 
 impl RetryCause {
     /// Every cause, in the order of [`RouterMetrics::slow_downs`].
-    pub const ALL: [RetryCause; 7] = [
+    pub const ALL: [RetryCause; 8] = [
         Self::NoLeader,
         Self::Unreachable,
         Self::Unavailable,
@@ -31,6 +33,7 @@ impl RetryCause {
         Self::NoSpace,
         Self::Overloaded,
         Self::Malformed,
+        Self::DiskBacklog,
     ];
 
     /// The value of the `cause` metric label.
@@ -43,6 +46,7 @@ impl RetryCause {
             Self::NoSpace => "no_space",
             Self::Overloaded => "overloaded",
             Self::Malformed => "malformed",
+            Self::DiskBacklog => "disk_backlog",
         }
     }
 }
@@ -66,6 +70,11 @@ pub struct RouterMetrics {
     pub continuations: AtomicU64,
     /// Writes whose outcome stayed unknown.
     pub unknown: AtomicU64,
+    /// Writes that are waiting for room on the disks now.
+    pub disk_waiting: AtomicU64,
+    /// Such waits that have ended, and their total duration.
+    pub disk_waits: AtomicU64,
+    pub disk_wait_ms: AtomicU64,
     slow_downs: [AtomicU64; RetryCause::ALL.len()],
 }
 

@@ -4,6 +4,7 @@
 //! Every request has a deadline. Writes go to the leader ([`leader`]) and distinguish attempts that were certainly not
 //! applied from those that may have been. Reads go to any replica ([`query`]).
 
+mod admit;
 mod body;
 mod bucket_cache;
 mod bucket_facts;

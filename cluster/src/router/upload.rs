@@ -207,7 +207,7 @@ impl Stream for BodyAttempt {
 }
 
 impl RouterCore {
-    async fn upload(&self, bucket: &Bucket, key: &ObjectKey, body: Body) -> Result<UploadedBlob, RouteError> {
+    pub async fn upload(&self, bucket: &Bucket, key: &ObjectKey, body: Body) -> Result<UploadedBlob, RouteError> {
         metrics::count(&self.metrics.uploads);
         let len = TrailingField(body.len);
         let kept = ReplayableBody::collect(body).await?;
@@ -328,7 +328,7 @@ impl Router {
     /// [`RouteError::Aborted`] if the body itself failed, and [`RouteError::SlowDown`] otherwise. Nothing references
     /// the uploaded data in either case.
     pub async fn upload(&self, bucket: &Bucket, key: &ObjectKey, body: Body) -> Result<UploadedBlob, RouteError> {
-        self.core.upload(bucket, key, body).await
+        self.core.admit_and_upload(bucket, key, body).await
     }
 
     /// Deletes an uploaded blob that will not be committed. This is best effort, and clients should not wait for it: it

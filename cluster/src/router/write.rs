@@ -225,7 +225,7 @@ impl Router {
         modes: RequestModes,
         write: Write,
     ) -> Result<WriteResult, RouteError> {
-        self.core.write((None, None), bucket, key, modes, write, self.core.deadline()).await
+        self.core.admit_and_write((None, None), bucket, key, modes, write, self.core.deadline()).await
     }
 
     /// Like [`write`](Self::write), with the deadline `by`, for a write that references an [uploaded](Self::upload)
@@ -238,7 +238,7 @@ impl Router {
         modes: RequestModes,
         write: Write,
     ) -> Result<WriteResult, RouteError> {
-        self.core.write((None, None), bucket, key, modes, write, by).await
+        self.core.admit_and_write((None, None), bucket, key, modes, write, by).await
     }
 
     /// Like [`write`](Self::write), with the client's idempotency id if it supplied one. A shard that remembers the id
@@ -263,7 +263,7 @@ impl Router {
         modes: RequestModes,
         write: Write,
     ) -> Result<WriteResult, RouteError> {
-        self.core.write((once, pin), bucket, key, modes, write, self.core.deadline()).await
+        self.core.admit_and_write((once, pin), bucket, key, modes, write, self.core.deadline()).await
     }
 
     /// Combines [`write_as`](Self::write_as) and [`write_by`](Self::write_by).
@@ -275,6 +275,6 @@ impl Router {
         modes: RequestModes,
         write: Write,
     ) -> Result<WriteResult, RouteError> {
-        self.core.write((once, None), bucket, key, modes, write, by).await
+        self.core.admit_and_write((once, None), bucket, key, modes, write, by).await
     }
 }

@@ -65,6 +65,8 @@ causes! {
     RequestRate = "request_rate",
     /// A tenant's limit on bytes per second.
     Bandwidth = "bandwidth",
+    /// A write for which the disks had no room.
+    DiskBacklog = "disk_backlog",
 }
 
 /// The S3 error for a rejected request.

@@ -75,9 +75,15 @@ impl Invocation {
         let Some(call) = Call::of(extensions) else { return false };
         let header = |name: &str| call.head.headers.get(name).and_then(|value| value.to_str().ok());
 
-        let is_first = header(SDK_REQUEST).is_some_and(|fields| fields.split(';').any(|it| it.trim() == "attempt=1"));
+        let is_first = Self::attempt(&call.head) == Some(1);
         let is_large = length.is_none_or(|length| length > REPEATED_FIRST_ATTEMPT_BYTES);
         header(INVOCATION_ID).is_some() && !(is_first && is_large)
+    }
+
+    /// The number of the attempt, from 1, if the client counts them.
+    pub fn attempt(head: &SignedHead) -> Option<u32> {
+        let fields = head.headers.get(SDK_REQUEST)?.to_str().ok()?;
+        fields.split(';').find_map(|field| field.trim().strip_prefix("attempt="))?.parse().ok()
     }
 
     fn new(operation: Operation, head: &SignedHead, facts: [&str; 4]) -> Option<Self> {

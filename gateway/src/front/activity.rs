@@ -47,6 +47,7 @@ pub struct ConnectionActivity {
     /// stays writable.
     held_back: AtomicUsize,
     unread: AtomicBool,
+    long_linger: AtomicBool,
     close_delimited: AtomicBool,
     /// When a byte last moved in either direction, in milliseconds after `opened`.
     moved: AtomicU64,
@@ -86,6 +87,7 @@ impl ConnectionActivity {
             write_blocked: AtomicBool::new(false),
             held_back: AtomicUsize::new(0),
             unread: AtomicBool::new(false),
+            long_linger: AtomicBool::new(false),
             close_delimited: AtomicBool::new(false),
             moved: AtomicU64::new(0),
             behind: AtomicU64::new(0),
@@ -168,6 +170,16 @@ impl ConnectionActivity {
     /// Whether the connection must still be read from after it is closed.
     pub fn is_unread(&self) -> bool {
         self.unread.load(Ordering::Relaxed)
+    }
+
+    /// Records that a legitimate request was refused for lack of room. Many clients read the response only after they
+    /// have sent the whole body, and would take a reset for another failure than overload.
+    pub fn allow_long_linger(&self) {
+        self.long_linger.store(true, Ordering::Relaxed);
+    }
+
+    pub fn may_linger_long(&self) -> bool {
+        self.long_linger.load(Ordering::Relaxed)
     }
 
     /// Records that a [close-delimited](super::close_delimited) response is about to be written.

@@ -141,6 +141,18 @@ impl RequestAdmission {
         Ok(())
     }
 
+    /// Gives the work back early, because the request begins a long wait.
+    pub fn release_work(&self) {
+        self.state.lock().work = None;
+    }
+
+    /// Records that the disks had no room for the request.
+    pub fn note_disk_refusal(&self) {
+        self.client.shared.metrics.refused(RefusalCause::DiskBacklog);
+        self.refusal.get_or_init(|| RefusalCause::DiskBacklog);
+        self.client.pulse.allow_long_linger();
+    }
+
     /// `None` unless the tenant is known and has a limit on its bandwidth.
     pub fn pacer(&self) -> Option<Pacer> {
         self.bandwidth.get().cloned().map(Pacer::new)
@@ -187,7 +199,11 @@ impl RequestAdmission {
         if *tenant.name == *ANONYMOUS_TENANT {
             self.state.lock().place = None;
         }
-        let place = self.client.admit(&tenant.name, self.length).await?;
+        let place = self.client.admit(&tenant.name, self.length).await.inspect_err(|_| {
+            if *tenant.name != *ANONYMOUS_TENANT {
+                self.client.pulse.allow_long_linger();
+            }
+        })?;
         self.state.lock().place = Some(place);
 
         let units = work_units(self.operation, self.length, terms.listing_units);
@@ -282,7 +298,7 @@ impl RequestAdmission {
         refusal
     }
 
-    fn tenant(&self) -> Arc<str> {
+    pub fn tenant(&self) -> Arc<str> {
         self.subject.get().map_or_else(|| ANONYMOUS_TENANT.into(), |(tenant, _)| tenant.name.clone())
     }
 

@@ -24,6 +24,8 @@ use super::{Client, FrontShared, Handler, bare, close_delimited};
 
 /// How long a closed connection is still read from, so that a TCP reset does not overtake the response.
 const LINGER: Duration = Duration::from_secs(2);
+/// For this long, data from a client that [may finish its body](ConnectionActivity::allow_long_linger) renews that time.
+const LONG_LINGER: Duration = Duration::from_secs(30);
 
 /// Serves a connection to its end, in the turns of the scheduler.
 pub async fn serve<H: Handler>(
@@ -103,7 +105,8 @@ struct MonitoredSocket {
     stream: Box<dyn Connection>,
     pulse: Arc<ConnectionActivity>,
     shut: bool,
-    linger: Option<Pin<Box<Sleep>>>,
+    /// When the lingering began, and its end.
+    linger: Option<(Instant, Pin<Box<Sleep>>)>,
     /// Whether everything that was written has been flushed.
     flushed: bool,
     /// Whether the current head began to arrive after everything was flushed.
@@ -157,7 +160,7 @@ impl MonitoredSocket {
 
     /// Reads and discards data until the client disconnects or the time is up.
     fn poll_linger(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let linger = self.linger.get_or_insert_with(|| Box::pin(sleep(LINGER)));
+        let (began, linger) = self.linger.get_or_insert_with(|| (Instant::now(), Box::pin(sleep(LINGER))));
         if linger.as_mut().poll(cx).is_ready() {
             return Poll::Ready(Ok(()));
         }
@@ -168,6 +171,9 @@ impl MonitoredSocket {
             match ready!(Pin::new(&mut self.stream).poll_read(cx, &mut buffer)) {
                 Ok(()) if !buffer.filled().is_empty() => {}
                 Ok(()) | Err(_) => return Poll::Ready(Ok(())),
+            }
+            if self.pulse.may_linger_long() && began.elapsed() < LONG_LINGER {
+                linger.as_mut().reset(Instant::now() + LINGER);
             }
         }
         cx.waker().wake_by_ref();

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use holdfast_cluster::admission::with_writer;
 use holdfast_gateway_protocol::document_limits::BodyLimit;
 use holdfast_gateway_protocol::operation::Operation;
 use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
@@ -20,7 +21,7 @@ use super::completion::Completion;
 use super::cross_origin::{cross_origin, preflight};
 use super::dispatch::dispatch;
 use super::failure::refuse;
-use super::{GatewayShared, READY_PATH, host_style, minio};
+use super::{GatewayShared, READY_PATH, host_style, minio, writer};
 use crate::auth::slashes;
 use crate::call::{Call, CallerIdentity, SignedHead};
 use crate::front::admission::RequestAdmission;
@@ -113,7 +114,7 @@ pub async fn answer(
                         minio::defaults::wait_for_start(&shared).await;
                         dispatch(&shared, &client, &call, parts, upload, &mut completion, report.as_ref()).await
                     });
-                    admission.run(handler).await
+                    with_writer(writer::of(&shared, &call, &admission), admission.run(handler)).await
                 };
                 // A body that no handler has taken must not outlive the handler.
                 drop(call.take_payload());

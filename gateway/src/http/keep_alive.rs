@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt, stream};
+use holdfast_cluster::admission::{current_writer, with_writer};
 use holdfast_gateway_protocol::error_xml;
 use holdfast_gateway_protocol::operation::Operation;
 use holdfast_gateway_protocol::refusal::GuardRefusal;
@@ -45,7 +46,7 @@ pub fn pass(
 ) -> BoxFuture<'static, Result<Outcome, HttpError>> {
     let shared = completion.shared.clone();
     let call = call.clone();
-    let work = work(shared.clone(), call.clone(), request);
+    let work = with_writer(current_writer(), work(shared.clone(), call.clone(), request));
     let mut work = context::within(completion.context(), rules::within(exceptions, work)).boxed();
 
     Box::pin(async move {

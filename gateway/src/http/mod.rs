@@ -24,6 +24,7 @@ mod partner;
 mod placeholder;
 mod second_pass;
 mod watch;
+mod writer;
 
 use std::io;
 use std::net::SocketAddr;

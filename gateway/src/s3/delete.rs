@@ -1,5 +1,6 @@
 //! DeleteObject, DeleteObjects.
 
+use holdfast_cluster::admission::DiskWork;
 use holdfast_cluster::router::{DeleteEntry, RouteError};
 use holdfast_gateway_protocol::document_limits::DELETE_KEYS;
 use holdfast_gateway_protocol::error::of_route;
@@ -119,10 +120,24 @@ pub async fn objects(
         insert_refused(&mut entries, call)?;
     }
 
-    let entries = entries.into_iter().flatten().collect();
+    let entries: Vec<DeleteEntry> = entries.into_iter().flatten().collect();
     let bypass_governance = input.bypass_governance_retention.unwrap_or(false);
     let once = Invocation::request_id_in(&req.extensions);
-    let mut answers = s3.router.delete_many(once, &bucket, modes, entries, bypass_governance).await.into_iter();
+
+    // The shard of the first key stands for all, so that a refusal is a 503 for the whole request.
+    let first = entries.iter().find_map(|entry| entry.planned.as_ref()).map(|delete| delete.key.clone());
+    let work = DiskWork::entry(entries.len(), 0);
+    let deleting = Box::pin(s3.router.delete_many(once, &bucket, modes, entries, bypass_governance));
+    let answers = match first {
+        Some(key) => s3
+            .router
+            .with_room(&bucket, &key, work, async { S3Result::Ok(deleting.await) })
+            .await
+            .map_err(of_route)??,
+        None => deleting.await,
+    };
+
+    let mut answers = answers.into_iter();
     let quiet = input.delete.quiet.unwrap_or(false);
     for (object, result) in named.into_iter().zip(results) {
         let audited = || audited(&object.key, object.version_id.as_deref());

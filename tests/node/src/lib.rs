@@ -99,6 +99,14 @@ impl TestNode {
         requests.shard_writes + requests.root_changes
     }
 
+    /// Sets whether that gateway receives heartbeats with a long backlog, and waits until they have an effect.
+    pub async fn report_overload(&self, is_overloaded: bool) {
+        self.recorder.report_overload(is_overloaded);
+        let effective = tokio::time::Instant::now() + Duration::from_millis(200);
+        let membership = self.gateway_router.membership();
+        wait_until(|| membership.view().nodes().flat_map(|node| &node.heard).any(|heard| heard.at > effective)).await;
+    }
+
     /// From now on, that gateway's requests to drop a blob neither arrive nor get a response.
     pub fn stall_blob_drops(&self) {
         self.recorder.stall_blob_drops();

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::StreamExt;
 use futures::future::{BoxFuture, pending};
 use futures::stream::BoxStream;
 use holdfast_wire::error::CallError;
@@ -63,6 +64,7 @@ pub(crate) struct Recorder {
     requests: Mutex<RecordedRequests>,
     stalls_blob_drops: AtomicBool,
     stalls_site_starts: AtomicBool,
+    reports_overload: Arc<AtomicBool>,
 }
 
 impl Recorder {
@@ -72,11 +74,16 @@ impl Recorder {
             requests: Mutex::default(),
             stalls_blob_drops: AtomicBool::new(false),
             stalls_site_starts: AtomicBool::new(false),
+            reports_overload: Arc::default(),
         }
     }
 
     pub fn requests(&self) -> RecordedRequests {
         self.requests.lock().clone()
+    }
+
+    pub fn report_overload(&self, is_overloaded: bool) {
+        self.reports_overload.store(is_overloaded, Ordering::Relaxed);
     }
 
     pub fn stall_blob_drops(&self) {
@@ -118,6 +125,12 @@ impl Service for Recorder {
     }
 
     fn heartbeats(&self) -> BoxStream<'static, Heartbeat> {
-        self.node.heartbeats()
+        let reports_overload = self.reports_overload.clone();
+        Box::pin(self.node.heartbeats().map(move |mut heartbeat| {
+            if reports_overload.load(Ordering::Relaxed) {
+                heartbeat.load.pressure.get_or_insert_default().backlog.delay_ms = 15_000;
+            }
+            heartbeat
+        }))
     }
 }

@@ -14,6 +14,13 @@ pub struct Encryption {
     pub salt: Salt,
 }
 
+impl Encryption {
+    /// Whether the master key is in a KMS, where its version can be retired.
+    pub fn is_wrapped_by_kms(&self) -> bool {
+        self.by.master().is_some_and(|master| master.version.is_some())
+    }
+}
+
 /// The key that wraps an object's data key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SealedBy {

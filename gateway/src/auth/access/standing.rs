@@ -1,4 +1,4 @@
-//! Repeats the access check of a request that waits for changes. Keys, sessions and policies can change meanwhile.
+//! Repeats the access check of a request that waits. Keys, sessions and policies can change meanwhile.
 
 use std::sync::Arc;
 
@@ -37,9 +37,28 @@ impl StandingCaller {
         let Some(key) = call.who().and_then(CallerIdentity::access_key) else {
             return Ok(CallerIdentity::Anonymous);
         };
-        let who = self.keyring.identify(key, token(&call.head.headers, &call.head.uri).as_deref()).await?;
+        let token = match call.form() {
+            Some(form) => form.token().map(str::to_owned),
+            None => token(&call.head.headers, &call.head.uri),
+        };
+        let who = self.keyring.identify(key, token.as_deref()).await?;
         // The secret was replaced or re-encrypted. The signature of the client's next request shows which.
         if self.keyring.mark(key) == self.secret { Ok(who) } else { Err(slow_down()) }
+    }
+
+    /// Whether the current identities and policies allow all that the request's permit does.
+    pub async fn is_still_allowed(&self, checker: &AccessChecker, call: &Call) -> bool {
+        let Ok(who) = self.identify(call).await else { return false };
+        // No policy decides about the requests of another site.
+        let Ok(granted) = call.permit() else { return true };
+
+        let repeated = Call::new(call.id, call.operation, call.origin, call.head.clone());
+        repeated.identify(who);
+        if let Some(form) = call.form() {
+            repeated.read_form(form.clone());
+        }
+        let Ok(current) = checker.authorize(&repeated, granted.intent().clone()).await else { return false };
+        granted.allowed().iter().zip(current.allowed()).all(|(was_allowed, is_allowed)| !was_allowed || *is_allowed)
     }
 }
 

@@ -18,6 +18,7 @@ mod keep_alive;
 mod ldap;
 mod matrix;
 mod meaning;
+mod overload;
 mod range;
 mod refused;
 mod remote;

@@ -112,10 +112,15 @@ pub async fn object(s3: &S3Service, mut req: S3Request<CopyObjectInput>) -> S3Re
                     answer => answer.map_err(of_route)?,
                 }
             } else {
-                let Some(body) = from.read(&head, head.whole(), algorithm.or(kept)).await? else { continue };
                 let new =
                     NewObject { key: &key, condition: target_condition.clone(), owner: owner.clone(), attributes };
-                let (answer, seal) = s3.stores.local.put(&bucket, modes, new, wanted.borrowed(), writer, body).await?;
+                let transfer = Box::pin(async {
+                    let Some(body) = from.read(&head, head.whole(), algorithm.or(kept)).await? else { return Ok(None) };
+                    let stored = s3.stores.local.put(&bucket, modes, new, wanted.borrowed(), writer, body).await?;
+                    S3Result::Ok(Some(stored))
+                });
+                let stored = s3.stores.local.with_room(&bucket, &key, source.summary.size, transfer).await?;
+                let Some((answer, seal)) = stored else { continue };
                 applied = seal;
                 answer
             };

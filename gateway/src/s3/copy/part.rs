@@ -111,9 +111,13 @@ pub async fn object(
                     }
                 }
             }
-            let Some(body) = from.read(&head, range, Some(algorithm)).await? else { continue };
-            let answer =
-                s3.stores.local.put_part(&bucket, modes, (&upload, number), customer.as_ref(), writer, body).await?;
+            let local = &s3.stores.local;
+            let transfer = Box::pin(async {
+                let Some(body) = from.read(&head, range, Some(algorithm)).await? else { return Ok(None) };
+                let stored = local.put_part(&bucket, modes, (&upload, number), customer.as_ref(), writer, body).await?;
+                S3Result::Ok(Some(stored))
+            });
+            let Some(answer) = local.with_room(&bucket, &key, bytes, transfer).await? else { continue };
             let mut response = part_copied(&answer, repeat::source_version(&answer, &from, source))?;
             encryption_headers!(response.output, upload.attributes.seal.as_ref(), customer.as_ref());
             return Ok(response);

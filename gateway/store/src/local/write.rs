@@ -1,6 +1,7 @@
 //! Writes objects and parts: receives and verifies the data, then commits the record that references it.
 
 use futures::future::BoxFuture;
+use holdfast_cluster::admission::DiskWork;
 use holdfast_cluster::router::{RequestModes, RouteError, UploadedBlob, WriteResult};
 use holdfast_gateway_protocol::body::{Intake, ReceivedBody};
 use holdfast_wire::bucket::Bucket;
@@ -62,7 +63,31 @@ impl LocalStore {
         attributes.seal.clone_from(&seal);
         let (checksum, blob) = (Some(received.checksum), blob_of(&body).zip(name_by));
         let put = PutObject { bucket: bucket.id, key: key.clone(), condition, owner, attributes, etag, checksum, body };
+        if blob.is_none() && seal.as_ref().is_some_and(Encryption::is_wrapped_by_kms) {
+            return Box::pin(self.put_inline_with_kms(once, bucket, modes, put)).await;
+        }
         Ok((self.commit(once, bucket, key, modes, Write::Put(put), blob).await?, seal))
+    }
+
+    /// The wait for the disks can outlast the wrapped key, which is therefore [renewed](Self::renew) afterwards.
+    async fn put_inline_with_kms(
+        &self,
+        once: Option<RequestId>,
+        bucket: &Bucket,
+        modes: RequestModes,
+        mut put: PutObject,
+    ) -> Result<(WriteResult, Option<Encryption>), StoreError> {
+        let began = Instant::now();
+        let key = &put.key.clone();
+        let work = DiskWork::entry(1, put.body.len());
+
+        let writing = async move {
+            self.renew(put.attributes.seal.as_mut(), began).await?;
+            let seal = put.attributes.seal.clone();
+            let written = self.commit(once, bucket, key, modes, Write::Put(put), None).await?;
+            Ok::<_, StoreError>((written, seal))
+        };
+        self.router.with_room(bucket, key, work, writing).await?
     }
 
     pub async fn put_part(
@@ -82,6 +107,18 @@ impl LocalStore {
         let part =
             PutPart { bucket: bucket.id, key: key.clone(), upload: upload.id, number, etag, checksum, body, salt };
         Ok(self.commit(once, bucket, key, modes, Write::PutPart(part), blob).await?)
+    }
+
+    /// Runs `writing`, which stores `len` bytes, once the disks have room. A copy that is refused has thus read nothing.
+    pub async fn with_room<T, E: From<StoreError>>(
+        &self,
+        bucket: &Bucket,
+        key: &ObjectKey,
+        len: u64,
+        writing: impl Future<Output = Result<T, E>>,
+    ) -> Result<T, E> {
+        let work = if len <= self.inline_max { DiskWork::entry(1, len) } else { DiskWork::upload(Some(len)) };
+        self.router.with_room(bucket, key, work, writing).await.map_err(StoreError::Route)?
     }
 
     /// Looks up an upload in progress. Call it before reading a part's body, so that no data is transferred for an

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::{StreamExt, stream};
+use holdfast_cluster::admission::DiskWork;
 use holdfast_cluster::router::RouteError;
 use holdfast_wire::configuration::Versioning;
 use holdfast_wire::feed::Actor;
@@ -121,12 +122,17 @@ impl MigratingBucket {
             return;
         }
         let (bucket, id) = (&self.bucket.name, self.origin.versioned.then_some(NULL));
+        let first = keys[0].clone();
         let all = stream::iter(keys).for_each_concurrent(PRESERVE_CONCURRENCY, |key| async move {
             if let Err(error) = self.require(&key, id).await {
                 tracing::warn!(%bucket, %key, %error, "failed to fetch an object before a write; it cannot be undeleted");
             }
         });
-        if timeout(PRESERVE_WAIT, all).await.is_err() {
+
+        // The wait for the disks must not use up the time for fetching.
+        let fetching = Box::pin(async { timeout(PRESERVE_WAIT, all).await });
+        let fetched = self.local.router.with_room(&self.bucket, &first, DiskWork::upload(Some(0)), fetching).await;
+        if !matches!(fetched, Ok(Ok(()))) {
             tracing::warn!(%bucket, "timed out fetching objects before a write; they cannot be undeleted");
         }
     }

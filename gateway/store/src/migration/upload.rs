@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use holdfast_cluster::admission::already_admitted;
 use holdfast_cluster::router::RouteError;
 use holdfast_wire::backoff::Backoff;
 use holdfast_wire::condition::WriteCondition;
@@ -107,7 +108,8 @@ impl MigratingBucket {
                 let transfer = Transfer { source: &source, sink: &sink, stop: &CancellationToken::new() };
                 Ok(Completed::Written(transfer.copy(key.as_str(), id, &history.versions[place].summary).await?.stored))
             };
-            match (fetch.await, delays.next()) {
+            // The source has completed the upload, so the disks cannot refuse it any more.
+            match (already_admitted(fetch).await, delays.next()) {
                 (Ok(Completed::Written(outcome)), _) => return Ok(outcome),
                 (Ok(Completed::Fetched(history, version)), _) => break (history, version),
                 (Err(MigrationError::Remote(_) | MigrationError::Local(_) | MigrationError::Corrupt), Some(delay)) => {
@@ -116,7 +118,8 @@ impl MigratingBucket {
                 (Err(error), _) => return Err(error),
             }
         };
-        self.commit(key, history, VersionRank::Newest { condition: condition.clone(), writes }, Some(*version)).await
+        let rank = VersionRank::Newest { condition: condition.clone(), writes };
+        already_admitted(self.commit(key, history, rank, Some(*version))).await
     }
 }
 

@@ -1,0 +1,122 @@
+//! Decides whether the disks of a shard have room for a write. Pure.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use holdfast_wire::id::NodeId;
+use holdfast_wire::pressure::DiskBacklog;
+use tokio::time::Instant;
+
+use super::demand::{Demand, DiskSet, WorkKind};
+use super::window::DiskWindow;
+
+/// What the heartbeats say about a node's disk.
+#[derive(Clone, Copy, Debug, Default)]
+pub enum DiskReport {
+    /// The node is down or slow. No write waits for it, and it is no part of a majority.
+    #[default]
+    Bypassed,
+    /// The node has an older release, so it always has room.
+    Unmeasured,
+    Measured {
+        backlog: DiskBacklog,
+        heard: Instant,
+    },
+}
+
+#[derive(Default)]
+struct Disk {
+    report: DiskReport,
+    window: DiskWindow,
+    /// The part of the window that each tenant's long uploads have.
+    long_uploads: BTreeMap<Arc<str>, u64>,
+}
+
+impl Disk {
+    /// Returns `None` if the disk is bypassed.
+    fn has_room(&self, tenant: &str, kind: WorkKind, now: Instant) -> Option<bool> {
+        match self.report {
+            DiskReport::Bypassed => None,
+            DiskReport::Unmeasured => Some(true),
+            DiskReport::Measured { .. } => Some(self.window.has_room(now) || self.passes_long_uploads(tenant, kind)),
+        }
+    }
+
+    /// Long uploads cannot give their room back. While those of one tenant have two thirds of all that is used, other
+    /// writes therefore exceed the window.
+    fn passes_long_uploads(&self, tenant: &str, kind: WorkKind) -> bool {
+        let mut others =
+            self.long_uploads.iter().filter(|(name, _)| kind != WorkKind::LongUpload || ***name != *tenant);
+        others.any(|(_, held)| 3 * held > 2 * self.window.used())
+    }
+}
+
+/// The disks to which this gateway has written.
+#[derive(Default)]
+pub struct Disks(BTreeMap<NodeId, Disk>);
+
+impl Disks {
+    /// Returns whether the node's window was adjusted.
+    pub fn observe(&mut self, node: NodeId, report: DiskReport, random: impl Fn() -> u64, now: Instant) -> bool {
+        let disk = self.0.entry(node).or_default();
+        disk.report = report;
+
+        let DiskReport::Measured { backlog, heard } = report else { return false };
+        let is_due = disk.window.is_due(heard);
+        if is_due {
+            disk.window.adjust(backlog, random(), now);
+        }
+        is_due
+    }
+
+    pub fn nodes(&self) -> Vec<NodeId> {
+        self.0.keys().copied().collect()
+    }
+
+    pub fn is_any_congested(&self, set: &DiskSet, now: Instant) -> bool {
+        let mut measured = self.of(set).filter(|disk| matches!(disk.report, DiskReport::Measured { .. }));
+        measured.any(|disk| disk.window.is_congested(now))
+    }
+
+    pub fn have_room(&self, tenant: &str, demand: &Demand, now: Instant) -> bool {
+        let verdicts = || self.of(&demand.disks).filter_map(|disk| disk.has_room(tenant, demand.work.kind, now));
+        let has_majority = || verdicts().filter(|has_room| *has_room).count() > demand.disks.voters.len() / 2;
+        verdicts().all(|has_room| has_room) || (!demand.disks.needs_all && has_majority())
+    }
+
+    pub fn take(&mut self, tenant: &Arc<str>, Demand { disks, work }: &Demand) {
+        self.update(disks, |disk| {
+            disk.window.take(work.pending);
+            if work.kind == WorkKind::LongUpload {
+                *disk.long_uploads.entry(tenant.clone()).or_default() += work.pending;
+            }
+        });
+    }
+
+    pub fn release(&mut self, tenant: &str, Demand { disks, work }: &Demand, now: Instant) {
+        self.update(disks, |disk| {
+            disk.window.release(work.pending, now);
+            if work.kind == WorkKind::LongUpload
+                && let Some(held) = disk.long_uploads.get_mut(tenant)
+            {
+                *held -= work.pending;
+                disk.long_uploads.retain(|_, held| *held > 0);
+            }
+        });
+    }
+
+    /// See [`DiskWindow::grow`].
+    pub fn grow(&mut self, Demand { disks, work }: &Demand, now: Instant) {
+        self.update(disks, |disk| disk.window.grow(work.charge, now));
+    }
+
+    fn of(&self, set: &DiskSet) -> impl Iterator<Item = &Disk> {
+        set.voters.iter().filter_map(|voter| self.0.get(voter))
+    }
+
+    fn update(&mut self, set: &DiskSet, change: impl Fn(&mut Disk)) {
+        for voter in &set.voters {
+            change(self.0.entry(*voter).or_default());
+        }
+    }
+}

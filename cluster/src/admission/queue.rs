@@ -1,0 +1,210 @@
+//! The writes that wait for disks, and the order in which they begin. Pure.
+//!
+//! The next write is one of the tenant that has been served least, by cost. A tenant's own writes begin in the order
+//! of their arrival, retries first. If its clients give up, the newest begin first instead, because the oldest would
+//! be abandoned before they end.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use super::demand::{CHARGED_BYTES_MAX, Demand, DiskSet, WorkKind};
+use super::disks::Disks;
+
+/// Every tenant may have log entries of this cost outside the windows. They share the syncs that happen anyway.
+const RESERVE: u64 = 16 << 10;
+/// After each abandoned write, this many are taken newest first.
+const NEWEST_FIRST_WRITES: u32 = 16;
+const NEWEST_FIRST_MAX: u32 = 256;
+
+/// Where an admitted write is counted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Room {
+    Reserve,
+    Windows,
+}
+
+/// Writes with the same key are admitted under the same conditions, so only the ends of their line are examined.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct LineKey {
+    disks: DiskSet,
+    kind: WorkKind,
+    is_retry: bool,
+}
+
+/// Identifies a waiting write.
+pub struct Ticket {
+    tenant: Arc<str>,
+    line: LineKey,
+    number: u64,
+}
+
+struct Waiter {
+    demand: Demand,
+    /// Dropping it refuses the write.
+    granted: oneshot::Sender<Room>,
+}
+
+#[derive(Default)]
+struct Account {
+    /// The lines that are not empty, each by the numbers of its tickets.
+    lines: BTreeMap<LineKey, BTreeMap<u64, Waiter>>,
+    /// The virtual time of start-time fair queueing: it advances by the cost of each write that leaves the queue.
+    served: u64,
+    /// How many more writes are taken newest first.
+    newest_first: u32,
+}
+
+impl Account {
+    fn waiting(&self) -> usize {
+        self.lines.values().map(BTreeMap::len).sum()
+    }
+
+    /// The write with the lowest rank begins first.
+    fn rank(&self, line: &LineKey, number: u64) -> (bool, u64) {
+        if self.newest_first > 0 { (false, u64::MAX - number) } else { (!line.is_retry, number) }
+    }
+
+    /// The oldest and the newest write of each line.
+    fn ends(&self) -> impl Iterator<Item = (&LineKey, u64, &Waiter)> {
+        self.lines.iter().flat_map(|(key, line)| {
+            let ends = line.first_key_value().into_iter().chain(line.last_key_value());
+            ends.map(move |(number, waiter)| (key, *number, waiter))
+        })
+    }
+}
+
+#[derive(Default)]
+pub struct WriteQueue {
+    pub disks: Disks,
+    /// The tenants that have waited since the queue was last empty.
+    accounts: BTreeMap<Arc<str>, Account>,
+    /// What tenants use of their [`RESERVE`].
+    reserves: BTreeMap<Arc<str>, u64>,
+    /// The virtual time at which the latest write left the queue.
+    served: u64,
+    waiting: usize,
+    last_number: u64,
+}
+
+impl WriteQueue {
+    /// Overtakes no write for the same disks, provided that [`grant`](Self::grant) follows every gain of room.
+    pub fn try_take(&mut self, tenant: &Arc<str>, demand: &Demand, now: Instant) -> Option<Room> {
+        let room = self.room_for(tenant, demand, now)?;
+        self.take(tenant, demand, room);
+        Some(room)
+    }
+
+    pub fn release(&mut self, tenant: &str, demand: &Demand, room: Room, now: Instant) {
+        if room == Room::Windows {
+            self.disks.release(tenant, demand, now);
+        } else if let Some(used) = self.reserves.get_mut(tenant) {
+            *used -= demand.work.pending;
+            if *used == 0 {
+                self.reserves.remove(tenant);
+            }
+        }
+        self.grant(now);
+    }
+
+    pub fn enqueue(&mut self, tenant: &Arc<str>, demand: Demand, is_retry: bool) -> (Ticket, oneshot::Receiver<Room>) {
+        let account = self.accounts.entry(tenant.clone()).or_default();
+        if account.lines.is_empty() {
+            account.served = account.served.max(self.served);
+        }
+        self.last_number += 1;
+        self.waiting += 1;
+
+        let (granted, receiver) = oneshot::channel();
+        let line = LineKey { disks: demand.disks.clone(), kind: demand.work.kind, is_retry };
+        account.lines.entry(line.clone()).or_default().insert(self.last_number, Waiter { demand, granted });
+        (Ticket { tenant: tenant.clone(), line, number: self.last_number }, receiver)
+    }
+
+    /// Does nothing if the write has been granted or refused.
+    pub fn withdraw(&mut self, ticket: &Ticket) {
+        self.remove(ticket);
+        if self.waiting == 0 {
+            self.accounts.clear();
+        }
+    }
+
+    /// Records that a client has given up a write, before or after it began.
+    pub fn note_abandoned(&mut self, tenant: &str) {
+        if let Some(account) = self.accounts.get_mut(tenant) {
+            account.newest_first = (account.newest_first + NEWEST_FIRST_WRITES).min(NEWEST_FIRST_MAX);
+        }
+    }
+
+    /// Lets the writes begin for which there is room.
+    pub fn grant(&mut self, now: Instant) {
+        while let Some((ticket, room)) = self.next_to_grant(now) {
+            let Some(Waiter { demand, granted }) = self.remove(&ticket) else { return };
+            if granted.send(room).is_err() {
+                continue;
+            }
+            self.take(&ticket.tenant, &demand, room);
+
+            // A tenant that has waited for other disks than the rest gains only a limited lead from that.
+            let account = self.accounts.entry(ticket.tenant).or_default();
+            let start = account.served.max(self.served.saturating_sub(CHARGED_BYTES_MAX));
+            account.served = start + demand.work.charge;
+            account.newest_first = account.newest_first.saturating_sub(1);
+            self.served = self.served.max(start);
+        }
+    }
+
+    /// Refuses the last writes of the tenant that has most, until `limit` are left. A burst that only waits for the
+    /// windows of fast disks to open is not refused.
+    pub fn shorten(&mut self, limit: usize, now: Instant) {
+        while self.waiting > limit {
+            let longest = self.accounts.iter().max_by_key(|(_, account)| account.waiting());
+            let Some((tenant, account)) = longest else { return };
+            let congested = account.ends().filter(|(line, ..)| self.disks.is_any_congested(&line.disks, now));
+            let last = congested.max_by_key(|(line, number, _)| account.rank(line, *number));
+            let Some((line, number, _)) = last else { return };
+
+            let ticket = Ticket { tenant: tenant.clone(), line: line.clone(), number };
+            self.remove(&ticket);
+        }
+    }
+
+    fn next_to_grant(&self, now: Instant) -> Option<(Ticket, Room)> {
+        let fitting = self.accounts.iter().flat_map(|(tenant, account)| {
+            account.ends().filter_map(move |(line, number, waiter)| {
+                let room = self.room_for(tenant, &waiter.demand, now)?;
+                Some(((account.served, account.rank(line, number)), tenant, line, number, room))
+            })
+        });
+        let (_, tenant, line, number, room) = fitting.min_by_key(|(order, ..)| *order)?;
+        Some((Ticket { tenant: tenant.clone(), line: line.clone(), number }, room))
+    }
+
+    fn room_for(&self, tenant: &str, demand: &Demand, now: Instant) -> Option<Room> {
+        let reserved = || self.reserves.get(tenant).copied().unwrap_or(0);
+        if demand.work.kind == WorkKind::Entry && reserved() + demand.work.pending <= RESERVE {
+            return Some(Room::Reserve);
+        }
+        self.disks.have_room(tenant, demand, now).then_some(Room::Windows)
+    }
+
+    fn take(&mut self, tenant: &Arc<str>, demand: &Demand, room: Room) {
+        match room {
+            Room::Reserve => *self.reserves.entry(tenant.clone()).or_default() += demand.work.pending,
+            Room::Windows => self.disks.take(tenant, demand),
+        }
+    }
+
+    fn remove(&mut self, ticket: &Ticket) -> Option<Waiter> {
+        let lines = &mut self.accounts.get_mut(&ticket.tenant)?.lines;
+        let line = lines.get_mut(&ticket.line)?;
+        let waiter = line.remove(&ticket.number)?;
+        if line.is_empty() {
+            lines.remove(&ticket.line);
+        }
+        self.waiting -= 1;
+        Some(waiter)
+    }
+}
