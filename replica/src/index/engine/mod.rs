@@ -6,6 +6,8 @@ mod memory;
 mod redis;
 
 #[cfg(test)]
+pub mod cold;
+#[cfg(test)]
 mod conformance;
 
 use std::path::PathBuf;

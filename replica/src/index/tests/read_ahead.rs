@@ -10,78 +10,13 @@ use tokio::sync::Semaphore;
 
 use super::support::*;
 use super::*;
-use crate::index::engine::{EngineFile, EngineRow, EngineStats, EngineView};
+use crate::index::engine::cold::{Cache, ColdEngine};
 use crate::raft::read_ahead::{NODE_THREADS, ReadAhead};
 
 const BUCKET: BucketId = BucketId(1);
 const KEYS: usize = 32;
 /// Apply also reads this many rows that belong to no key.
 const SHARED_ROWS_MAX: usize = 4;
-
-#[derive(Default)]
-struct Cache {
-    /// The rows that were read, and the starts of ranges.
-    places: BTreeSet<Vec<u8>>,
-    miss_time: Duration,
-    waiting: usize,
-    waiting_max: usize,
-}
-
-/// An engine in which the first read of each place is a miss. Its views are not frozen.
-#[derive(Clone)]
-struct ColdEngine {
-    rows: Arc<MemoryEngine>,
-    cache: Arc<Mutex<Cache>>,
-}
-
-impl ColdEngine {
-    fn visit(&self, place: &[u8]) {
-        let mut cache = self.cache.lock();
-        if cache.places.insert(place.to_vec()) {
-            cache.waiting += 1;
-            cache.waiting_max = cache.waiting_max.max(cache.waiting);
-            let miss_time = cache.miss_time;
-            drop(cache);
-
-            std::thread::sleep(miss_time);
-            self.cache.lock().waiting -= 1;
-        }
-    }
-}
-
-impl EngineView for ColdEngine {
-    fn get(&self, space: KeySpace, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        self.visit(key);
-        self.rows.get(space, key)
-    }
-
-    fn range<'a>(&'a self, space: KeySpace, from: &[u8], to: &[u8]) -> Box<dyn Iterator<Item = EngineRow> + Send + 'a> {
-        self.visit(from);
-        Box::new(self.rows.range(space, from, to).inspect(|row| self.visit(&row.as_ref().unwrap().0)))
-    }
-}
-
-impl Engine for ColdEngine {
-    fn write(&self, batch: Vec<Mutation>, durability: Durability) -> Result<(), EngineError> {
-        self.rows.write(batch, durability)
-    }
-
-    fn snapshot(&self) -> Arc<dyn EngineView> {
-        Arc::new(self.clone())
-    }
-
-    fn stats(&self) -> EngineStats {
-        self.rows.stats()
-    }
-
-    fn stored(&self) -> Vec<EngineFile> {
-        Vec::new()
-    }
-
-    fn opens_files(&self) -> bool {
-        true
-    }
-}
 
 /// A shard in which every key was written twice, and nothing is cached.
 struct ColdShard {

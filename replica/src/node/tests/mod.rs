@@ -7,6 +7,7 @@ mod blob_disk;
 mod bootstrap;
 mod catching_up;
 mod clocks;
+mod cold_index;
 mod collecting;
 mod custody;
 mod decay;
