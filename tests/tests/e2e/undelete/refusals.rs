@@ -1,14 +1,16 @@
 //! `rewind` and `undelete` succeed only if the objects are back, and do no harm otherwise.
 
+use std::os::unix::fs::FileExt;
 use std::time::Duration;
 
 use holdfast_tests::client::checked::document;
 use holdfast_tests::client::raw::{Call, Raw};
 use holdfast_tests::cluster::Options;
 use holdfast_tests::cluster::clock::Clock;
+use holdfast_tests::cluster::strace::Strace;
 use holdfast_tests::failure::Failure;
 use holdfast_tests::sites::{SETTLES_WITHIN, Site};
-use holdfast_tests::skip::Need;
+use holdfast_tests::skip::{Need, skip};
 use holdfast_tests::{body, fault, wait};
 use http::Method;
 use serde_json::json;
@@ -67,6 +69,44 @@ async fn no_readable_object_is_replaced_by_a_missing_or_rotten_one() -> Test {
         reads(&mut s3, get(BUCKET, key), "readable").await?;
     }
     must(done(&mut s3, get(BUCKET, "intact")).await?.body == body::make(2, LARGE), "the intact object is not back")
+}
+
+#[tokio::test]
+async fn a_deleted_key_is_read_to_its_end_however_long_that_takes() -> Test {
+    const ROTTEN: usize = 6_000_001;
+    const INTACT: usize = 20_000_003;
+    let (site, mut s3) = start(single(1, &[])).await?;
+    for (key, len) in [("rewound", ROTTEN), ("p/rotten", ROTTEN), ("p/intact", INTACT)] {
+        done(&mut s3, put(BUCKET, key, vec![7_u8; len])).await?;
+    }
+    let rewind = rewind_to_now(&site).await? + " --prefix rewound";
+    for key in ["rewound", "p/rotten", "p/intact"] {
+        done(&mut s3, delete(BUCKET, key)).await?;
+    }
+
+    // Each MiB takes at least 0.3 s, so the intact object outlasts a request.
+    let blobs = site.cluster.blobs(0);
+    let mut arguments = vec!["-e", "trace=pread64,preadv,preadv2", "-e", "inject=all:delay_enter=300000"];
+    arguments.extend(blobs.iter().flat_map(|blob| ["-P", blob.path.to_str().unwrap_or_default()]));
+    for blob in blobs.iter().filter(|blob| blob.len == ROTTEN as u64) {
+        std::fs::File::options().write(true).open(&blob.path)?.write_all_at(b"rotten", blob.len - 10)?;
+    }
+    let pid = site.cluster.nodes().find_map(|node| node.pid()).ok_or_else(|| Failure::new("no node runs"))?;
+    let attached = Strace::attach(pid, &arguments, &site.cluster.dir().join("reads.trace"));
+    let Ok(strace) = attached.inspect_err(|error| skip(Need::Ptrace, "a restore with slow reads", error)) else {
+        return Ok(());
+    };
+
+    tokio::try_join!(
+        fails(&site, &rewind, "has the object's data"),
+        fails(&site, "undelete bkt --prefix p/", "1 of 2 objects were not restored"),
+    )?;
+    drop(strace);
+
+    for key in ["rewound", "p/rotten"] {
+        refused(&mut s3, get(BUCKET, key), 404, "NoSuchKey").await?;
+    }
+    must(done(&mut s3, get(BUCKET, "p/intact")).await?.body.len() == INTACT, "the intact object is not back")
 }
 
 /// Deletes an object, and then sets a rule under which it must not be restored.
