@@ -212,6 +212,10 @@ pub trait File: Send + Sync {
     fn forget_cached(&self) -> io::Result<()> {
         Ok(())
     }
+    /// Extends the file to `len` bytes and reserves their space without writing them. They read as zeros.
+    fn allocate(&self, _len: u64) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
     /// Truncates or extends the file.
     fn set_len(&self, len: u64) -> io::Result<()>;
     /// The size of the file in bytes.

@@ -311,6 +311,11 @@ impl File for fs::File {
         Ok(rustix::fs::fadvise(self, 0, None, rustix::fs::Advice::DontNeed)?)
     }
 
+    #[cfg(target_os = "linux")]
+    fn allocate(&self, len: u64) -> io::Result<()> {
+        Ok(rustix::io::retry_on_intr(|| rustix::fs::fallocate(self, rustix::fs::FallocateFlags::empty(), 0, len))?)
+    }
+
     fn set_len(&self, len: u64) -> io::Result<()> {
         fs::File::set_len(self, len)
     }

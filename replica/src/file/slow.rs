@@ -159,6 +159,10 @@ impl File for SlowFile {
         self.inner.start_writeback(offset, len)
     }
 
+    fn allocate(&self, len: u64) -> io::Result<()> {
+        self.inner.allocate(len)
+    }
+
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.inner.set_len(len)
     }

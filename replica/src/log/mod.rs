@@ -12,12 +12,14 @@
 //! The log does not depend on openraft. `record` defines the byte layout, `recover` reads it back, `memory` holds each
 //! group's state, `queue` holds pending operations, and `writer` is the only task that writes.
 
+mod backlog;
 mod error;
 mod group;
 mod group_state;
 mod incomplete;
 mod memory;
 mod newest;
+mod preallocate;
 mod queue;
 mod read;
 mod record;
@@ -37,11 +39,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use holdfast_wire::histogram::HistogramCounts;
 use holdfast_wire::id::GroupId;
+use holdfast_wire::pressure::DiskBacklog;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+use self::backlog::BatchMeter;
 use self::group_state::LogGroup;
 use self::memory::InMemoryLog;
 use self::queue::WriteQueue;
@@ -159,6 +163,7 @@ struct LogShared {
     groups: Mutex<BTreeMap<GroupId, Arc<LogGroup>>>,
     segments: Mutex<BTreeMap<u64, LiveSegment>>,
     stats: Mutex<LogStats>,
+    batches: Mutex<BatchMeter>,
     room: Mutex<LogSpace>,
     /// When a check last found plenty of free disk space.
     plenty: Mutex<Option<Instant>>,
@@ -285,6 +290,7 @@ impl Log {
             groups: Mutex::new(groups),
             segments: Mutex::new(segments),
             stats: Mutex::default(),
+            batches: Mutex::default(),
             plenty: Mutex::default(),
             room: Mutex::default(),
             failed: watch::Sender::new(None),
@@ -315,6 +321,12 @@ impl Log {
     pub async fn forget_group(&self, id: GroupId) -> io::Result<()> {
         let Some(group) = self.shared().groups.lock().remove(&id) else { return Ok(()) };
         GroupLog { group, owner: self.owner.clone() }.forget().await
+    }
+
+    /// The entries that wait for the log's disk.
+    pub fn backlog(&self) -> DiskBacklog {
+        let queued = self.shared().queue.bytes();
+        self.shared().batches.lock().backlog(queued, Instant::now())
     }
 
     pub fn stats(&self) -> LogStats {

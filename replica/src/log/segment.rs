@@ -9,7 +9,7 @@ use crate::file::{ALIGNED, File, Files, OpenMode};
 
 /// Zeros are written and synced in steps of this many bytes, so that preallocating a segment never delays the log's own
 /// fdatasync for long.
-const STEP: usize = 1 << 20;
+pub const STEP: usize = 1 << 20;
 
 /// A segment file. Its generation is its file name, is never reused, and is mixed into every checksum in it.
 pub struct Segment {
@@ -63,16 +63,26 @@ impl Segment {
 
     /// Durably creates a segment of `len` zero bytes. If the disk is full, it leaves no file behind.
     pub fn create(files: &dyn Files, dir: &Path, generation: u64, salt: u64, len: u64) -> io::Result<Self> {
+        let mut segment = Self::create_empty(files, dir, generation, salt)?;
+        let filled = segment.grow(len);
+        segment.finish_creation(files, dir, filled)
+    }
+
+    pub fn create_empty(files: &dyn Files, dir: &Path, generation: u64, salt: u64) -> io::Result<Self> {
         let path = path(dir, generation);
         let direct = files.open(&path, OpenMode::Create)?;
         let file = files.open(&path, OpenMode::Read)?;
-        let mut segment = Self { generation, file, direct, path, mask: Mask::new(generation, salt), len: 0 };
-        if let Err(error) = segment.grow(len) {
-            files.remove_file(&segment.path)?;
+        Ok(Self { generation, file, direct, path, mask: Mask::new(generation, salt), len: 0 })
+    }
+
+    /// Makes the name of a new segment durable, or removes the segment if it could not be `filled`.
+    pub fn finish_creation(self, files: &dyn Files, dir: &Path, filled: io::Result<()>) -> io::Result<Self> {
+        if let Err(error) = filled {
+            files.remove_file(&self.path)?;
             return Err(error);
         }
         files.sync_dir(dir)?;
-        Ok(segment)
+        Ok(self)
     }
 
     /// Reuses an obsolete segment under a new generation. The rename is durable on return.
@@ -82,6 +92,15 @@ impl Segment {
         files.sync_dir(dir)?;
         // Open new handles, because readers may still hold the old ones.
         Self::open(files, dir, generation, salt, OpenMode::Write)
+    }
+
+    /// As [`grow`](Self::grow), without writing the zeros. Not every file system supports it.
+    pub fn allocate(&mut self, len: u64) -> io::Result<()> {
+        let len = len.next_multiple_of(BLOCK);
+        self.direct.allocate(len)?;
+        self.direct.sync_data()?;
+        self.len = len;
+        Ok(())
     }
 
     /// Appends zeros until there are `len` bytes, durably.

@@ -176,6 +176,10 @@ impl File for WatchedFile {
         self.disk.call(|| self.inner.forget_cached())
     }
 
+    fn allocate(&self, len: u64) -> io::Result<()> {
+        self.disk.call(|| self.inner.allocate(len))
+    }
+
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.disk.call(|| self.inner.set_len(len))
     }

@@ -95,6 +95,10 @@ impl File for SimulatedFile {
         })
     }
 
+    fn allocate(&self, len: u64) -> io::Result<()> {
+        self.set_len(len.max(self.len()?))
+    }
+
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.change(|_| len, Change::Len(len))
     }

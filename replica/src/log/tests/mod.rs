@@ -5,6 +5,7 @@ mod crash;
 mod damage;
 mod load;
 mod model;
+mod slow;
 mod vanished;
 
 use std::path::Path;

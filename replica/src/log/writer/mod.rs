@@ -210,7 +210,9 @@ impl LogWriter {
     async fn mark(&mut self) -> io::Result<()> {
         self.make_room(SMALL_RECORD).await?;
         let encoder = self.encoder(SMALL_RECORD);
+        self.shared.batches.lock().begin(SMALL_RECORD, Instant::now());
         self.write(encoder, RecordBody::Mark).await?;
+        self.shared.batches.lock().end(Instant::now());
         self.marked = true;
         self.reclaim();
         Ok(())
@@ -229,7 +231,9 @@ impl LogWriter {
             let skip = PlantedBug::VoteUnsynced.is_planted()
                 && ops.iter().any(|op| matches!(op.what, OpKind::Ballot(_)))
                 || PlantedBug::EntriesUnsynced.is_planted();
+            self.shared.batches.lock().begin(bytes, Instant::now());
             result = self.sync_or_not(encoder, !skip).await;
+            self.shared.batches.lock().end(Instant::now());
         }
         match result {
             Ok(()) => {

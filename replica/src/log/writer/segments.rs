@@ -10,7 +10,7 @@ use super::{AMPLE_SPARES, FULL, LogWriter, SPARES, SegmentJob};
 use crate::file::is_full;
 use crate::log::record::{SMALL_RECORD, SegmentStart, VERSION, padded};
 use crate::log::segment::Segment;
-use crate::log::{LiveSegment, LogSpace};
+use crate::log::{LiveSegment, LogSpace, preallocate};
 
 impl LogWriter {
     /// Ensures that the current segment, or a new one, has room for a batch of `bytes`. Waits while the disk is full.
@@ -128,9 +128,7 @@ impl LogWriter {
             Box::pin(async move { lane.run(work).await })
         } else if self.spares.is_empty() && self.retry.is_none() {
             self.generation += 1;
-            let generation = self.generation;
-            let work = move || Segment::create(&*shared.files, &shared.dir, generation, salt, wanted).map(Some);
-            Box::pin(async move { lane.run(work).await })
+            Box::pin(preallocate::spare(shared, lane, self.generation, wanted).map(|spare| spare.map(Some)))
         } else {
             return;
         };
