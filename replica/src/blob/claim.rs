@@ -23,13 +23,13 @@ use super::encode::{EncoderInput, EncoderPlan, FileEncoder};
 use super::error::{BlobError, Damage};
 use super::format::{BLOCK, BlobTrailer};
 use super::fragment::{FragmentFooter, code};
-use super::lanes::{Lanes, begun};
-use super::pace::CodingSpeed;
+use super::lanes::begun;
+use super::queue::{DiskJob, QueuedLanes};
 use super::reader::BlobReader;
 use super::staged::{StagedFile, StagingPurpose};
 use super::store::BlobStoreShared;
 use super::stored::BlobForm;
-use super::writer::{BATCH, WriteClaim};
+use super::writer::{WriteClaim, share};
 
 /// The exclusive right to write a blob's file. The blob does not count as [durable](super::BlobStore::durable) until the
 /// claim is dropped.
@@ -71,10 +71,10 @@ impl BlobClaim {
 
     /// As [`write`](Self::write) for a fragment of a local copy. A data seat reads only the blocks that it keeps.
     /// It runs at low priority, and nothing else may read from `copy` at the same time.
-    pub async fn reduce(&self, kind: FragmentKind, copy: &BlobReader, speed: CodingSpeed) -> Result<(), BlobError> {
+    pub async fn reduce(&self, kind: FragmentKind, copy: &BlobReader) -> Result<(), BlobError> {
         let (input, blocks) = match code::data_column(kind) {
-            Some(column) => (EncoderInput::Share, copy.read_column(column as u64, usize::from(kind.k.0), speed)),
-            None => (EncoderInput::Whole, copy.read_column(0, 1, speed)),
+            Some(column) => (EncoderInput::Share, copy.read_column(column as u64, usize::from(kind.k.0))),
+            None => (EncoderInput::Whole, copy.read_column(0, 1)),
         };
         let trailer = self.trailer(copy.len(), copy.created_ms());
         let plan = EncoderPlan { trailer, form: BlobForm::Fragment(kind), input };
@@ -114,16 +114,21 @@ impl BlobClaim {
             received += chunk.len() as u64;
             left.extend(&self.shared.buffers, &chunk);
             let full = left.take_full();
-            staged = self.shared.writing.run(move || staged.write(&full).map(|()| staged)).await?;
+            staged = self
+                .shared
+                .writing
+                .run_job(DiskJob::write(full.len()), move || staged.write(&full).map(|()| staged))
+                .await?;
         }
         if received != len {
             return Err(BlobError::Source(CallError::Aborted));
         }
+        let job = DiskJob::finish(left.len(), staged.is_made());
         let finish = move || {
             let _until_it_has_its_name = right;
             staged.finish(left, &[])
         };
-        self.shared.syncing.run(finish).await
+        self.shared.syncing.run_job(job, finish).await
     }
 
     fn trailer(&self, len: u64, created_ms: u64) -> BlobTrailer {
@@ -148,11 +153,13 @@ impl BlobClaim {
 
         let mut job: BoxFuture<'static, Result<ReplacementFile, BlobError>> = ready(Ok(file)).boxed();
         let (mut cutter, mut batch, mut batched) = (BlockCutter::new(input), Vec::new(), 0);
+        let batch_blocks = share(&self.shared) / BLOCK;
         for stripe in 0..plan.stripes() {
-            if batched >= BATCH / BLOCK {
+            if batched >= batch_blocks {
                 let (file, full, shared) = (job.await?, std::mem::take(&mut batch), self.shared.clone());
-                let write = reason.counted(&shared, move || file.write(&full));
-                job = begun(async move { reason.lanes(&shared).run(write).await }.boxed());
+                let step = DiskJob::write(full.len() * BLOCK);
+                let write = move || file.write(&full);
+                job = begun(async move { reason.lanes(&shared).run_job(step, write).await }.boxed());
                 batched = 0;
             }
             let blocks = next_stripe(&mut cutter, &plan, stripe).await?;
@@ -164,6 +171,7 @@ impl BlobClaim {
         }
 
         let mut file = job.await?;
+        let step = DiskJob::finish(file.left.len() + batch.len() * BLOCK, file.staged.is_made());
         let finish = move || {
             let _until_it_has_its_name = right;
             file.encode(&batch)?;
@@ -173,7 +181,7 @@ impl BlobClaim {
             }
             file.staged.finish(file.left, &footer)
         };
-        self.shared.syncing.run(reason.counted(&self.shared, finish)).await
+        self.shared.syncing.run_job(step, finish).await
     }
 }
 
@@ -186,19 +194,10 @@ enum WriteReason {
 }
 
 impl WriteReason {
-    fn lanes(self, shared: &BlobStoreShared) -> &Lanes {
+    fn lanes(self, shared: &BlobStoreShared) -> &QueuedLanes {
         match self {
             Self::Repair => &shared.writing,
             Self::Coding => &shared.coding,
-        }
-    }
-
-    /// Makes `work` count towards the pace of coding, if that is what it is for.
-    fn counted<T, W: FnOnce() -> T>(self, shared: &Arc<BlobStoreShared>, work: W) -> impl FnOnce() -> T + use<T, W> {
-        let shared = shared.clone();
-        move || match self {
-            Self::Repair => work(),
-            Self::Coding => shared.pace.counting(work),
         }
     }
 }

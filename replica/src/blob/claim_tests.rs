@@ -14,7 +14,6 @@ use super::fragment::code;
 use super::tests::fixtures::{GROUP, body, bytes, kind, read};
 use super::writer::BATCH;
 use super::{BlobContent, BlobError, BlobForm, BlobStore, Damage, FragmentReader, HeldBlob, StoredBlob};
-use crate::blob::CodingSpeed;
 use crate::file::{self, IoFault, PowerCut, SimulatedFiles};
 
 const ID: BlobId = BlobId(1);
@@ -89,7 +88,7 @@ async fn every_way_to_a_fragment_gives_the_same_file_and_back_the_same_copy() {
             assert!(expected.eq(found.iter().cloned()), "{len} bytes, {kind:?}");
 
             let claim = rig.store.claim(GROUP, ID).unwrap();
-            claim.reduce(kind, &copy, CodingSpeed::Paced).await.unwrap();
+            claim.reduce(kind, &copy).await.unwrap();
             assert!(rig.file() == written, "reduced: {len} bytes, {kind:?}");
             claim.write(BlobForm::Copy, rig.content()).await.unwrap();
             assert!(rig.file() == original, "back: {len} bytes");
@@ -103,7 +102,7 @@ async fn every_way_to_a_fragment_gives_the_same_file_and_back_the_same_copy() {
 async fn a_data_seat_reads_only_its_own_blocks() {
     let rig = ClaimRig::new(6 * BLOCK).await;
     let copy = rig.store.open_blob(GROUP, ID).await.unwrap().unwrap();
-    rig.store.claim(GROUP, ID).unwrap().reduce(kind(3, 1), &copy, CodingSpeed::Paced).await.unwrap();
+    rig.store.claim(GROUP, ID).unwrap().reduce(kind(3, 1), &copy).await.unwrap();
     assert_eq!(rig.store.stats().bytes_read, 2 * BLOCK as u64);
 }
 

@@ -66,8 +66,8 @@ impl BlobStore {
         }
         let group = proof.group();
         let Some(blobs) = proof.blobs() else { return self.delete_directory(group).await };
-        for blob in blobs {
-            self.delete_file(group, *blob).await?;
+        for batch in blobs.chunks(BATCH) {
+            self.delete_files(group, batch.to_vec()).await?;
         }
         Ok(())
     }
@@ -75,14 +75,18 @@ impl BlobStore {
     /// Loses a file, as a failing disk would.
     #[cfg(test)]
     pub async fn remove(&self, group: GroupId, id: BlobId) -> Result<(), BlobError> {
-        self.delete_file(group, id).await
+        self.delete_files(group, vec![id]).await
     }
 
-    async fn delete_file(&self, group: GroupId, id: BlobId) -> Result<(), BlobError> {
+    /// Takes one trip to a lane, because each trip may wait for a write.
+    async fn delete_files(&self, group: GroupId, blobs: Vec<BlobId>) -> Result<(), BlobError> {
         let shared = self.0.clone();
-        let remove = move || absent_is_fine(shared.files.remove_file(&shared.path(group, id)));
-        let removed = self.0.writing.run_unmetered(remove).await;
-        self.0.damaged.lock().remove(&(group, id));
+        let remove = move |id| {
+            let removed = absent_is_fine(shared.files.remove_file(&shared.path(group, id)));
+            shared.damaged.lock().remove(&(group, id));
+            removed
+        };
+        let removed = self.0.writing.run(move || blobs.into_iter().try_for_each(remove)).await;
         removed.map_err(|source| write_error("removing a blob", source))
     }
 
@@ -90,7 +94,7 @@ impl BlobStore {
         self.0.prepared.lock().remove(&group);
         loop {
             let shared = self.0.clone();
-            let more = self.0.writing.run_unmetered(move || shared.delete_batch(group)).await;
+            let more = self.0.writing.run(move || shared.delete_batch(group)).await;
             // A failing disk must not hold up its own drain. The next start finds the directory again.
             if more.as_ref().is_err_and(|error| error.kind() != io::ErrorKind::DirectoryNotEmpty) {
                 self.0.directories.lock().remove(&group);

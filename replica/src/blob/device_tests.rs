@@ -6,9 +6,9 @@ use std::sync::Arc;
 use holdfast_wire::id::BlobId;
 use holdfast_wire::seam::SystemClock;
 
+use super::BlobStore;
 use super::tests::fixtures::{GROUP, bytes, kind};
 use super::writer::BATCH;
-use super::{BlobStore, CodingSpeed};
 use crate::file::{self, Files, OpenMode, SimulatedFiles};
 
 const BLOB: BlobId = BlobId(1);
@@ -26,7 +26,7 @@ async fn with_hidden_damage(len: usize, is_coded: bool, from_end: usize) -> Blob
     writer.finish().await.unwrap();
     if is_coded {
         let copy = store.open_blob(GROUP, BLOB).await.unwrap().unwrap();
-        store.claim(GROUP, BLOB).unwrap().reduce(kind(2, 1), &copy, CodingSpeed::Paced).await.unwrap();
+        store.claim(GROUP, BLOB).unwrap().reduce(kind(2, 1), &copy).await.unwrap();
     }
     store.verify(GROUP, BLOB).await.unwrap();
 
@@ -49,7 +49,7 @@ async fn verification_finds_damage_below_the_cache_in_footers_and_last_blocks() 
 
         let store = with_hidden_damage(len, false, from_end).await;
         let copy = store.open_blob(GROUP, BLOB).await.unwrap().unwrap();
-        assert!(copy.verify_for_coding(CodingSpeed::Paced).await.is_err(), "{len} bytes, {from_end}");
+        assert!(copy.verify_for_coding().await.is_err(), "{len} bytes, {from_end}");
     }
 }
 

@@ -1,64 +1,71 @@
 //! A pool of lanes of one kind.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
 
-use super::busy::BusyMeter;
-use crate::file::{Files, Lane};
+use crate::file::{Files, Lane, after_io};
 
 /// Dispatches each job to the least busy lane.
 pub(super) struct Lanes {
-    lanes: Vec<(Lane, Arc<AtomicUsize>)>,
-    meter: Option<BusyMeter>,
+    files: Arc<dyn Files>,
+    name: &'static str,
+    /// Each has its number of jobs. Those beyond `usual` are created when they are first needed.
+    lanes: Vec<(OnceLock<Lane>, Arc<AtomicUsize>)>,
+    usual: usize,
+}
+
+/// Counts as a job of a lane until it is dropped.
+pub(super) struct Occupancy(Arc<AtomicUsize>);
+
+impl Drop for Occupancy {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
 }
 
 impl Lanes {
-    pub fn new(files: &dyn Files, name: &str, count: usize) -> Self {
-        let lanes = (0..count.max(1)).map(|n| (files.lane(&format!("{name}-{n}")), Arc::default())).collect();
-        Self { lanes, meter: None }
+    pub fn new(files: &Arc<dyn Files>, name: &'static str, count: usize) -> Self {
+        let usual = count.max(1);
+        let lanes = (0..usual).map(|n| (files.lane(&format!("{name}-{n}")).into(), Arc::default())).collect();
+        Self { files: files.clone(), name, lanes, usual }
     }
 
-    /// Makes the jobs count towards `meter`.
-    pub fn metered(self, meter: &BusyMeter) -> Self {
-        Self { meter: Some(meter.clone()), ..self }
+    /// Lets the pool grow to `count` lanes.
+    pub fn up_to(mut self, count: usize) -> Self {
+        self.lanes.resize_with(count.max(self.usual), Default::default);
+        self
     }
 
     /// A single lane of low priority, so that its work never takes more than one core or one request to the device.
-    pub fn background(files: &dyn Files, name: &str) -> Self {
-        Self { lanes: vec![(files.background_lane(name), Arc::default())], meter: None }
+    pub fn background(files: &Arc<dyn Files>, name: &'static str) -> Self {
+        Self { files: files.clone(), name, lanes: vec![(files.background_lane(name).into(), Arc::default())], usual: 1 }
     }
 
-    /// Runs `work` on the least busy lane. To order two jobs, submit the second only after the first has finished.
-    /// Dropping the future does not stop the work.
+    /// Chooses the lane for a job. A further lane is used only if all earlier ones are busy.
+    pub fn occupy(&self, may_add_lane: bool) -> (&Lane, Occupancy) {
+        let count = if may_add_lane { self.lanes.len() } else { self.usual };
+        let number = (0..count).min_by_key(|n| self.lanes[*n].1.load(Ordering::Relaxed)).expect("there is a lane");
+        let (lane, jobs) = &self.lanes[number];
+        jobs.fetch_add(1, Ordering::Relaxed);
+        (lane.get_or_init(|| self.files.lane(&format!("{}-{number}", self.name))), Occupancy(jobs.clone()))
+    }
+
+    /// Runs `work` on the least busy lane. Dropping the future does not stop the work.
     pub async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
-        let pending = self.meter.as_ref().map(BusyMeter::enter);
-        self.run_unmetered(move || {
-            let result = work();
-            drop(pending);
-            result
-        })
-        .await
-    }
-
-    /// As [`run`](Self::run), for deletions. They write no bytes, so counting their time would make the disk look slow.
-    pub async fn run_unmetered<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
-        let (lane, busy) =
-            self.lanes.iter().min_by_key(|(_, busy)| busy.load(Ordering::Relaxed)).expect("there is at least one lane");
-        busy.fetch_add(1, Ordering::Relaxed);
-        let busy = busy.clone();
+        let (lane, occupancy) = self.occupy(false);
         lane.run(move || {
             let result = work();
-            busy.fetch_sub(1, Ordering::Relaxed);
+            after_io(move || drop(occupancy));
             result
         })
         .await
     }
 }
 
-/// Polls `job` once, so that its work starts on a lane immediately.
+/// Polls `job` once, so that its work is submitted immediately.
 pub(super) fn begun<T: Send + 'static>(mut job: BoxFuture<'static, T>) -> BoxFuture<'static, T> {
     match (&mut job).now_or_never() {
         Some(done) => ready(done).boxed(),

@@ -14,7 +14,6 @@
 //! [`DiskPair`] tie a store on a disk of its own to its data directory.
 
 mod buffer;
-mod busy;
 mod claim;
 #[cfg(test)]
 mod claim_tests;
@@ -35,10 +34,10 @@ pub mod marker;
 mod measure;
 mod names;
 mod offline;
-mod pace;
 mod pair;
 pub mod peer;
 mod pins;
+mod queue;
 pub mod reader;
 mod staged;
 pub mod stats;
@@ -59,9 +58,9 @@ pub use fragment::FragmentFooter;
 pub use fragment_reader::FragmentReader;
 use holdfast_fragments::{content, encode};
 pub use holdfast_fragments::{format, fragment};
-pub use pace::{CODING_REST, CodingSpeed};
 pub use pair::DiskPair;
 pub use pins::DeletionGuard;
+pub use queue::WorkClass;
 pub use reader::BlobReader;
 pub use stats::BlobStats;
 pub use store::{BlobOptions, BlobStore, ListedBlob};

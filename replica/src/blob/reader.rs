@@ -22,7 +22,6 @@ use super::format::{self, BLOCK, Footer};
 use super::fragment::{self, FragmentFooter, StoredFooter};
 use super::fragment_reader::FragmentReader;
 use super::lanes::begun;
-use super::pace::CodingSpeed;
 use super::stats::count;
 use super::store::BlobStoreShared;
 use super::stored::StoredBlob;
@@ -172,39 +171,31 @@ impl BlobReader {
     ///
     /// It runs on the coding lane and bypasses the page cache, since filling the cache, copying from it and emptying it
     /// cost more than all of the encoding. No clone of this reader may read at the same time.
-    pub(super) fn read_column(
-        &self,
-        first: u64,
-        step: usize,
-        speed: CodingSpeed,
-    ) -> BoxStream<'static, Result<Bytes, BlobError>> {
+    pub(super) fn read_column(&self, first: u64, step: usize) -> BoxStream<'static, Result<Bytes, BlobError>> {
         let inner = self.0.clone();
         let numbers = futures::stream::iter((first..format::blocks(self.len())).step_by(step));
         let trip = move |numbers: Vec<u64>| {
             let (inner, shared) = (inner.clone(), inner.shared.clone());
             let read = move || {
                 let runs = numbers.chunks(READ / BLOCK).map(|run| inner.read_direct(run));
-                inner.shared.pace.counting(|| runs.collect::<Vec<_>>())
+                runs.collect::<Vec<_>>()
             };
-            async move {
-                let _turn = shared.pace.turn(speed).await;
-                futures::stream::iter(shared.coding.run(read).await)
-            }
+            async move { futures::stream::iter(shared.coding.run(read).await) }
         };
         numbers.chunks(BLOCKS_PER_TRIP).then(trip).flatten().boxed()
     }
 
     /// As [`verify`](Self::verify), but at low priority.
-    pub async fn verify_for_coding(&self, speed: CodingSpeed) -> Result<(), BlobError> {
+    pub async fn verify_for_coding(&self) -> Result<(), BlobError> {
         let file = self.0.clone();
-        self.0.shared.coding.run(move || file.shared.pace.counting(|| file.verify_footer())).await?;
-        self.read_column(0, 1, speed).try_for_each(|_| futures::future::ready(Ok(()))).await
+        self.0.shared.coding.run(move || file.verify_footer()).await?;
+        self.read_column(0, 1).try_for_each(|_| futures::future::ready(Ok(()))).await
     }
 
     /// Drops the reader of a copy that has been coded. Closing that file frees its blocks, which waits for the device.
     pub async fn close(self) {
-        let (shared, on_lane) = (self.0.shared.clone(), self.0.shared.clone());
-        shared.syncing.run(move || on_lane.pace.counting(|| drop(self))).await;
+        let shared = self.0.shared.clone();
+        shared.syncing.run(move || drop(self)).await;
     }
 
     /// Reads and checks the footer and every block on the device, since the page cache may hide damage. No clone may

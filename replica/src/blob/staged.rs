@@ -8,7 +8,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use futures::FutureExt;
 use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::planted::PlantedBug;
 use tokio::time::Instant;
@@ -177,14 +176,12 @@ impl Drop for StagedFile {
         count(&self.shared.counters.discarded, 1);
         let Some(file) = self.file.take() else { return };
         let (files, part) = (self.shared.files.clone(), std::mem::take(&mut self.part));
-        let removing = self.shared.writing.run(move || {
+        self.shared.writing.detach(move || {
             drop(file);
             if let Err(error) = absent_is_fine(files.remove_file(&part)) {
                 tracing::warn!(%error, part = %part.display(), "failed to remove a staged blob");
             }
         });
-        // Polling once submits the job. The lane finishes it without anyone waiting.
-        let _: Option<()> = removing.now_or_never();
     }
 }
 

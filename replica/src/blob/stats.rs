@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use holdfast_wire::histogram::Histogram;
+use holdfast_wire::pressure::DiskBacklog;
 
 use super::store::BlobStore;
 
@@ -68,7 +69,17 @@ impl Counters {
 impl BlobStore {
     /// For how long writes or syncs have been pending since the store was opened.
     pub fn write_time(&self) -> Duration {
-        self.0.write_meter.total()
+        self.0.queue.write_time()
+    }
+
+    /// The writes of clients that wait for the blob disk.
+    pub fn backlog(&self) -> DiskBacklog {
+        self.0.queue.backlog()
+    }
+
+    /// Reports that clients use the node, so that background work rests longer. Uploads need not be reported.
+    pub fn note_request(&self) {
+        self.0.queue.note_request();
     }
 
     pub fn count_dropped_followers(&self, followers: usize) {

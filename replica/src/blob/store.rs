@@ -23,12 +23,11 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, OnceCell};
 
 use super::buffer::Buffers;
-use super::busy::BusyMeter;
 use super::error::{BlobError, Damage, write_error};
 use super::lanes::Lanes;
-use super::pace::CodingPace;
 use super::pair::DiskPair;
 use super::pins::BlobPins;
+use super::queue::{DiskQueue, MOST_JOBS, QueuedLanes};
 use super::reader::InheritedLookup;
 use super::staged::{self, StagingPurpose};
 use super::stats::{BlobStats, Counters, count};
@@ -87,14 +86,12 @@ pub(super) struct BlobStoreShared {
     /// Where the file system of `dir` was mounted when the store was opened, if that is known.
     pub mount: Option<PathBuf>,
     pub options: BlobOptions,
-    pub reading: Lanes,
-    pub writing: Lanes,
-    pub syncing: Lanes,
-    /// Measures the jobs of `writing` and `syncing`.
-    pub write_meter: BusyMeter,
+    pub reading: QueuedLanes,
+    pub writing: QueuedLanes,
+    pub syncing: QueuedLanes,
     /// Reads copies that are about to be coded, and encodes them.
-    pub coding: Lanes,
-    pub pace: CodingPace,
+    pub coding: QueuedLanes,
+    pub queue: Arc<DiskQueue>,
     pub buffers: Arc<Buffers>,
     pub counters: Counters,
     /// Makes the file names in the staging directory unique.
@@ -302,14 +299,14 @@ impl BlobStoreShared {
         clock: Arc<dyn Clock>,
         options: BlobOptions,
     ) -> Arc<Self> {
-        let write_meter = BusyMeter::default();
+        let queue = DiskQueue::new();
+        let queued = |lanes| QueuedLanes::new(&queue, lanes);
         Arc::new(Self {
-            reading: Lanes::new(&*files, "blob-read", options.read_lanes),
-            writing: Lanes::new(&*files, "blob-write", options.write_lanes).metered(&write_meter),
-            syncing: Lanes::new(&*files, "blob-sync", options.sync_lanes).metered(&write_meter),
-            write_meter,
-            coding: Lanes::background(&*files, "blob-code"),
-            pace: CodingPace::default(),
+            reading: queued(Lanes::new(&files, "blob-read", options.read_lanes)),
+            writing: queued(Lanes::new(&files, "blob-write", options.write_lanes).up_to(MOST_JOBS)),
+            syncing: queued(Lanes::new(&files, "blob-sync", options.sync_lanes).up_to(MOST_JOBS)),
+            coding: queued(Lanes::background(&files, "blob-code")),
+            queue,
             buffers: Buffers::new(),
             mount: files.mount_point(&dir).ok(),
             files,

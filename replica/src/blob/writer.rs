@@ -21,6 +21,7 @@ use super::error::{BlobError, Damage};
 use super::format::{BlobTrailer, FooterBuilder};
 use super::fragment::{self, FragmentFooter, FragmentFooterBuilder, StoredFooter};
 use super::lanes::begun;
+use super::queue::DiskJob;
 use super::staged::{StagedFile, StagingPurpose};
 use super::stats::count;
 use super::store::BlobStoreShared;
@@ -173,10 +174,11 @@ impl BlobWriter {
             // Create the file before reading more, so that a failing disk is detected while the upload can still be
             // retried on another node.
             let runs = if staged.is_made() { self.batch.take_full() } else { BufferBatch::default() };
+            let job = if staged.is_made() { DiskJob::write(runs.len()) } else { DiskJob::CREATE };
             let shared = self.claim.shared.clone();
             self.limit = share(&shared);
             let work = move || staged.write(&runs).map(|()| staged);
-            self.file = BlobWriterState::OnLane(begun(async move { shared.writing.run(work).await }.boxed()));
+            self.file = BlobWriterState::OnLane(begun(async move { shared.writing.run_job(job, work).await }.boxed()));
         }
         Ok(())
     }
@@ -268,11 +270,12 @@ impl CompleteBlob {
         let staged = writer.staged().await?;
         let BlobWriter { claim, batch, .. } = writer;
         let shared = claim.shared.clone();
+        let job = DiskJob::finish(batch.len(), staged.is_made());
         let work = move || {
             let _until_it_has_its_name = claim;
             staged.finish(batch, footer.bytes()).map(|()| footer.trailer().len)
         };
-        shared.syncing.run(work).await
+        shared.syncing.run_job(job, work).await
     }
 
     /// As [`store`](Self::store), if the checksums match the sender's; [`Damage::Differs`] otherwise.
@@ -282,6 +285,7 @@ impl CompleteBlob {
 }
 
 /// The current maximum size of one writer's batch.
-fn share(shared: &BlobStoreShared) -> usize {
-    (BATCHES / shared.claimed.lock().len().max(1)).clamp(RUN, BATCH)
+pub(super) fn share(shared: &BlobStoreShared) -> usize {
+    let writers = shared.claimed.lock().len().max(1);
+    (BATCHES / writers).min(shared.queue.job_bytes()).clamp(RUN, BATCH)
 }

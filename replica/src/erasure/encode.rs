@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::replace::{self, ClaimedShare};
 use super::{Erasure, reducible};
-use crate::blob::{BlobError, BlobForm, CODING_REST, CodingSpeed};
+use crate::blob::{BlobError, BlobForm, WorkClass};
 use crate::custody::Custody;
 use crate::custody::unreduced::UnreducedCopy;
 use crate::group::RaftGroup;
@@ -33,7 +33,7 @@ impl Worker for EncodingWorker {
     }
 
     fn throttle(&self) -> Option<Throttle> {
-        Some(Throttle::Proportional(CODING_REST))
+        WorkClass::Maintenance.throttle()
     }
 
     async fn work(&mut self, activity: &Activity) -> Next {
@@ -52,8 +52,7 @@ impl Worker for EncodingWorker {
             }
             next = Next::Now;
             activity.progress(format!("group {id}: {} MiB left", queue.bytes(id) >> 20));
-            let speed = self.erasure.coding_speed(CodingSpeed::Paced);
-            if let Err(error) = encode_batch(&self.erasure, &group, &batch, speed, activity).await {
+            if let Err(error) = encode_batch(&self.erasure, &group, &batch, activity).await {
                 tracing::debug!(group = %id, error, "cannot replace a shard's files at present; will retry");
                 activity.failed_in(id, error);
                 self.paused.insert(id, Instant::now() + RETRY_DELAY);
@@ -78,7 +77,6 @@ async fn encode_batch(
     erasure: &Erasure,
     group: &RaftGroup,
     batch: &[UnreducedCopy],
-    speed: CodingSpeed,
     activity: &Activity,
 ) -> Result<(), String> {
     let custody = &*erasure.custody;
@@ -101,7 +99,7 @@ async fn encode_batch(
         failed.push(blob);
     }
     for share in shares {
-        if let Err(error) = reduce(custody, &share, speed).await {
+        if let Err(error) = erasure.coding_class().scope(reduce(custody, &share)).await {
             let blob = share.claim.id();
             tracing::debug!(group = %id, %blob, %error, "failed to encode a blob; will retry");
             activity.failed_in(id, format_args!("failed to encode blob {blob}: {error}"));
@@ -116,11 +114,7 @@ async fn encode_batch(
 }
 
 /// Replaces a copy by the fragment that is called for. A file that is missing or bad is left to repair.
-async fn reduce(
-    custody: &Custody,
-    ClaimedShare { claim, row, form }: &ClaimedShare,
-    speed: CodingSpeed,
-) -> Result<(), BlobError> {
+async fn reduce(custody: &Custody, ClaimedShare { claim, row, form }: &ClaimedShare) -> Result<(), BlobError> {
     let (group, blob) = (claim.group(), claim.id());
     let Some(BlobForm::Fragment(kind)) = *form else { return Ok(()) };
     if custody.blobs.is_damaged(group, blob) {
@@ -128,7 +122,7 @@ async fn reduce(
     }
     match custody.blobs.open_blob(group, blob).await? {
         Some(copy) if copy.len() == row.len => {
-            let reduced = claim.reduce(kind, &copy, speed).await;
+            let reduced = claim.reduce(kind, &copy).await;
             copy.close().await;
             reduced
         }

@@ -36,7 +36,7 @@ use tokio::time::Instant;
 
 use self::recode::backlog::CodingBacklog;
 use self::state::CodingState;
-use crate::blob::CodingSpeed;
+use crate::blob::WorkClass;
 use crate::custody::Custody;
 use crate::index::Effects;
 
@@ -79,9 +79,9 @@ impl Erasure {
         self.custody.member.view().alive(node, Instant::now()).map(|heartbeat| heartbeat.load)
     }
 
-    /// `usual`, unless this node's disk is crowded.
-    fn coding_speed(&self, usual: CodingSpeed) -> CodingSpeed {
-        if self.is_crowded(self.custody.member.id()) { CodingSpeed::Full } else { usual }
+    /// Coding is urgent while this node's disk is crowded.
+    fn coding_class(&self) -> WorkClass {
+        if self.is_crowded(self.custody.member.id()) { WorkClass::Repair } else { WorkClass::Maintenance }
     }
 
     /// Whether a node's disk is so full that making room matters more than latency.

@@ -5,12 +5,15 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
-use holdfast_wire::heartbeat::{Load, WriteLoad};
+use holdfast_wire::heartbeat::{GroupStatus, Load, WriteLoad};
+use holdfast_wire::pressure::DiskBacklog;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::backlog::{self, ApplyLag};
 use crate::blob::BlobStore;
 use crate::file::{Files, OpenMode};
+use crate::log::Log;
 
 /// Kernel clock ticks per second in `/proc/PID/stat` (`USER_HZ`, 100 on every Linux port in use).
 const TICKS_PER_SECOND: u64 = 100;
@@ -25,6 +28,9 @@ pub struct LoadMeter {
     sampled: Mutex<Option<Sample>>,
     /// From the oldest to the newest.
     writes: Mutex<VecDeque<WriteSample>>,
+    apply_lag: Mutex<ApplyLag>,
+    /// The sum of the reads and entries of all groups, as last observed.
+    requests: AtomicU64,
 }
 
 /// The totals of the blob store at one moment.
@@ -61,6 +67,20 @@ impl LoadMeter {
     pub fn read_took(&self, us: u64) {
         let old = self.read_us.load(Ordering::Relaxed);
         self.read_us.store(old - old / 16 + us / 16, Ordering::Relaxed);
+    }
+
+    /// Takes the state of all groups, which have served `reads` so far.
+    pub fn observe_groups(&self, statuses: &[GroupStatus], reads: u64, blobs: &BlobStore) {
+        self.apply_lag.lock().observe(statuses, Instant::now());
+
+        let requests = reads + statuses.iter().map(|status| status.committed).sum::<u64>();
+        if self.requests.swap(requests, Ordering::Relaxed) != requests {
+            blobs.note_request();
+        }
+    }
+
+    pub fn backlog(&self, blobs: &BlobStore, log: &Log) -> DiskBacklog {
+        backlog::combined(blobs.backlog(), log.backlog(), self.apply_lag.lock().delay())
     }
 
     /// The current load. Memory, CPU and disk are sampled at most once a second.

@@ -1,5 +1,6 @@
 //! What a node reports about itself: heartbeats, readiness, and the figures that rebalancing uses.
 
+mod backlog;
 mod load;
 
 use std::sync::Arc;
@@ -10,9 +11,10 @@ use futures::stream::BoxStream;
 use holdfast_cluster::worker::Grid;
 use holdfast_wire::balance::{DiskWork, FailureDomain, GroupFigures, NodeFigures, Pause};
 use holdfast_wire::heartbeat::{
-    CLOCK_UNKNOWN, ClusterView, FileFindings, GroupStatus, Heartbeat, LEADERLESS, Layout, NodeBuild, STOPPING,
+    CLOCK_UNKNOWN, ClusterView, FileFindings, GroupStatus, Heartbeat, LEADERLESS, Layout, Load, NodeBuild, STOPPING,
     UnreadableBlobs,
 };
+use holdfast_wire::pressure::{DiskBacklog, Pressure};
 use holdfast_wire::request::TrailingField;
 use holdfast_wire::seam::{Clock, split_disk};
 use parking_lot::Mutex;
@@ -131,12 +133,19 @@ impl Reporter {
         u32::try_from(self.log.stats().sync_micros.max(self.health.slow_sync_us())).unwrap_or(u32::MAX)
     }
 
+    /// The work that waits for this node's disks at this moment.
+    pub fn backlog(&self) -> DiskBacklog {
+        self.load.backlog(&self.blobs, &self.log)
+    }
+
     /// Builds a heartbeat from the current state. With a hung disk, it has no state that other nodes could rely on.
     pub fn heartbeat(&self) -> Heartbeat {
         let layout = self.member.layout();
         let hang = self.watchdog.hang();
         let groups = if hang.is_some() { Vec::new() } else { self.member.groups() };
         let (statuses, unreadable): (Vec<_>, Vec<_>) = groups.iter().map(|group| self.group_status(group)).unzip();
+        self.load.observe_groups(&statuses, groups.iter().map(|group| group.reads()).sum(), &self.blobs);
+        let pressure = Some(Pressure { backlog: self.backlog(), ..Pressure::default() });
         let mut kept = self.blobs.directories();
         kept.retain(|shard| groups.binary_search_by_key(shard, |group| group.id()).is_err());
         Heartbeat {
@@ -144,7 +153,7 @@ impl Reporter {
             node: self.member.info().clone(),
             clock_ms: if hang.is_some() { CLOCK_UNKNOWN } else { self.clock.unix_millis() },
             not_ready: hang.or_else(|| self.not_ready_besides_hang()),
-            load: self.load.load(&*self.files, &self.blobs, self.sync_us()),
+            load: Load { pressure, ..self.load.load(&*self.files, &self.blobs, self.sync_us()) },
             groups: statuses.into(),
             full: self.health.is_disk_full(),
             custody: true,

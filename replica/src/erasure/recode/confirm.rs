@@ -8,7 +8,7 @@ use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
-use crate::blob::{CodingSpeed, StoredBlob};
+use crate::blob::StoredBlob;
 use crate::custody::Custody;
 use crate::custody::pending::spot_check;
 use crate::custody::share::{self, ShareState};
@@ -90,10 +90,10 @@ pub async fn respond(erasure: &Erasure, query: &CopyQuery) -> Result<CopyConfirm
     }
     custody.blobs.sync_earlier_names().await?;
     let asked = Instant::now();
-    let (mut intact, paced) = (Vec::new(), CodingSpeed::PacedUntil(Instant::now() + PACED_TIME));
+    let mut intact = Vec::new();
     for &blob in &query.blobs {
-        let speed = erasure.coding_speed(paced);
-        if has_intact_copy(custody, &group, blob, speed).await.map_err(CallError::unavailable)? {
+        let check = erasure.coding_class().scope_until(asked + PACED_TIME, has_intact_copy(custody, &group, blob));
+        if check.await.map_err(CallError::unavailable)? {
             intact.push(blob);
         }
     }
@@ -101,12 +101,7 @@ pub async fn respond(erasure: &Erasure, query: &CopyQuery) -> Result<CopyConfirm
     Ok(CopyConfirmation::Intact(intact))
 }
 
-async fn has_intact_copy(
-    custody: &Custody,
-    group: &RaftGroup,
-    blob: BlobId,
-    speed: CodingSpeed,
-) -> Result<bool, IndexError> {
+async fn has_intact_copy(custody: &Custody, group: &RaftGroup, blob: BlobId) -> Result<bool, IndexError> {
     // For a blob that is not coded, only a copy is held.
     match share::look_up(custody, group, blob).await? {
         Some((row, ShareState::Held)) if !row.k.is_coded() => {}
@@ -118,7 +113,7 @@ async fn has_intact_copy(
     }
     // The blob store reports a bad copy to repair.
     let intact = match custody.blobs.open_stored(group.id(), blob).await {
-        Ok(Some(StoredBlob::Copy(copy))) => copy.verify_for_coding(speed).await.is_ok(),
+        Ok(Some(StoredBlob::Copy(copy))) => copy.verify_for_coding().await.is_ok(),
         Ok(Some(StoredBlob::Fragment(fragment))) => fragment.verify().await.is_ok(),
         Ok(None) | Err(_) => false,
     };

@@ -3,7 +3,6 @@
 use std::path::Path;
 
 use super::*;
-use crate::blob::CodingSpeed;
 use crate::custody::missing::lost_objects;
 use crate::custody::wanted::RepairOutcome;
 use crate::file::Files;
@@ -119,7 +118,7 @@ async fn a_fragment_that_nothing_calls_for_is_damage_and_a_lost_object_is_named(
     cluster.until("repair has seen the blob", || custody.repair.missing(shard) == 0).await;
     let copy = host.blobs().open_blob(shard, blob).await.unwrap().unwrap();
     let kind = FragmentKind { k: CodeWidth(2), seat: Seat(0) };
-    host.blobs().claim(shard, blob).unwrap().reduce(kind, &copy, CodingSpeed::Paced).await.unwrap();
+    host.blobs().claim(shard, blob).unwrap().reduce(kind, &copy).await.unwrap();
 
     order(&cluster, ScrubCommand::Start);
     wait(&cluster, "the fragment is found", Duration::from_secs(20), || last(&cluster).corrupt == 1).await;

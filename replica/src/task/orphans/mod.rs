@@ -1,8 +1,8 @@
 //! Finds and deletes files for which a shard's index has no row: those of uploads that were never committed, and the
 //! parent's links to blobs that a split has moved to another shard.
 //!
-//! Each shard is [searched](search) once a day and after a split. The search reads only directories, pauses in
-//! proportion to the time that the disk took, and resumes after a restart from the file `orphans` in the data directory.
+//! Each shard is [searched](search) once a day and after a split. The search reads only directories, gives way to
+//! clients, and resumes after a restart from the file `orphans` in the data directory.
 
 mod search;
 
@@ -14,11 +14,13 @@ use std::time::Duration;
 use holdfast_cluster::worker::{Activity, Next, Throttle, Worker};
 use holdfast_wire::id::GroupId;
 use holdfast_wire::seam::Clock;
+use tokio::task::yield_now;
 use tokio::time::Instant;
 
 use self::search::{OrphanSearch, SearchProgress};
 use super::gc::GcStats;
 use super::hold::BackupHolds;
+use crate::blob::WorkClass;
 use crate::custody::Custody;
 use crate::file::{self, Files, Lane};
 use crate::group::RaftGroup;
@@ -26,8 +28,6 @@ use crate::member::NodeHealth;
 
 /// While a node has this many suspects, only the shards that have none are searched further.
 const SUSPECTS_MAX: usize = 50_000;
-/// A disk that clients keep busy takes longer for each step, and so gets longer pauses.
-const THROTTLE: Throttle = Throttle::Proportional(3);
 /// The interval while the disk is nearly full, so that a split is noticed before its new shard has moved away.
 const INTERVAL_WHEN_FULL: Duration = Duration::from_secs(2);
 /// The least time between two checkpoints.
@@ -80,7 +80,7 @@ impl Worker for OrphanCollector {
     }
 
     fn throttle(&self) -> Option<Throttle> {
-        Some(THROTTLE)
+        WorkClass::Maintenance.throttle()
     }
 
     async fn work(&mut self, activity: &Activity) -> Next {
@@ -95,12 +95,12 @@ impl Worker for OrphanCollector {
         let mut suspects: usize = self.state.searches.values().map(OrphanSearch::suspects).sum();
         let is_urgent = self.health.is_disk_full() && INTERVAL_WHEN_FULL < self.settings.interval;
         let mut next = if is_urgent { Next::After(INTERVAL_WHEN_FULL) } else { Next::Interval };
+        let class = if self.health.is_disk_full() { WorkClass::Repair } else { WorkClass::Maintenance };
         for group in member.groups() {
-            let began = Instant::now();
-            match self.step(&group, &mut suspects).await {
+            match class.scope(self.step(&group, &mut suspects)).await {
                 Ok(true) => {
                     activity.progress(format!("group {}: searching; {suspects} suspects in all", group.id()));
-                    THROTTLE.pause_after(began, 0).await;
+                    yield_now().await;
                     next = Next::Now;
                 }
                 Ok(false) => {}

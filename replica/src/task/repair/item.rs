@@ -1,11 +1,11 @@
 //! Repairs one blob of the queue: fetches or rebuilds a copy, or refills a fragment.
 
-use holdfast_cluster::worker::Throttle;
 use holdfast_wire::id::BlobId;
 use holdfast_wire::transport::PeerTarget;
 use tokio::time::Instant;
 
 use super::rebuild;
+use crate::blob::WorkClass;
 use crate::blob::peer::FetchError;
 use crate::custody::fetch::{BlobQuery, fetch_from_any, sources};
 use crate::custody::share::{self, ShareState};
@@ -14,9 +14,9 @@ use crate::custody::{Custody, survey};
 use crate::erasure::refill::{RefillError, refill};
 use crate::group::RaftGroup;
 
-/// Ensures that this node has its intact share of a blob, unless nothing references it any more. The `throttle`
+/// Ensures that this node has its intact share of a blob, unless nothing references it any more. The `class`
 /// applies only if something is fetched.
-pub async fn get(custody: &Custody, want: RepairItem, throttle: Option<Throttle>) -> RepairOutcome {
+pub async fn get(custody: &Custody, want: RepairItem, class: WorkClass) -> RepairOutcome {
     let RepairItem { group, blob, corrupt, until, .. } = want;
     let found = match custody.member.group(group) {
         Ok(member) => share::look_up(custody, &member, blob).await.map(|found| found.map(|found| (member, found))),
@@ -39,11 +39,7 @@ pub async fn get(custody: &Custody, want: RepairItem, throttle: Option<Throttle>
     }
     let corrupt = corrupt || state == ShareState::Damaged;
     let coded = row.k.is_coded() || state == ShareState::OtherFragment;
-    let Some(throttle) = throttle else { return transfer(custody, &group, blob, corrupt, coded).await };
-    let began = Instant::now();
-    let outcome = transfer(custody, &group, blob, corrupt, coded).await;
-    throttle.pause_after(began, 0).await;
-    outcome
+    class.scope(transfer(custody, &group, blob, corrupt, coded)).await
 }
 
 /// `coded` tells that a fragment is called for, or is in the way of a copy.

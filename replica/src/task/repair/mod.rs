@@ -18,6 +18,7 @@ use holdfast_cluster::worker::{Activity, Next, Throttle, Worker};
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
+use crate::blob::WorkClass;
 use crate::custody::Custody;
 use crate::custody::wanted::{RepairItem, RepairOutcome};
 
@@ -29,9 +30,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// A batch starts no more fetches after this time, so that newly queued blobs get their turn.
 const BATCH_TIME: Duration = Duration::from_secs(1);
-/// Applies only to the copies of a [spare learner](is_spare), which fetches one blob of a shard at a time. Lost
-/// redundancy is restored at full speed.
-const THROTTLE: Throttle = Throttle::Proportional(1);
 
 /// Works through the repair queue. Fetches go on from one batch to the next, so a slow one leaves no slot idle.
 pub struct RepairWorker {
@@ -52,7 +50,7 @@ impl Worker for RepairWorker {
     }
 
     fn throttle(&self) -> Option<Throttle> {
-        Some(THROTTLE)
+        WorkClass::Rebalancing.throttle()
     }
 
     async fn work(&mut self, activity: &Activity) -> Next {
@@ -79,7 +77,8 @@ impl Worker for RepairWorker {
             };
             let next = (self.running.len() < PARALLEL).then(|| batch.iter().position(may_start)).flatten();
             match next.and_then(|at| batch.remove(at)) {
-                Some(item) => self.start(item, spare.contains(&item.group).then_some(THROTTLE)),
+                Some(item) if spare.contains(&item.group) => self.start(item, WorkClass::Rebalancing),
+                Some(item) => self.start(item, WorkClass::Repair),
                 None => drop(timeout_at(end, self.finish_one(activity)).await),
             }
         }
@@ -108,10 +107,10 @@ impl RepairWorker {
         Self { custody, running: FuturesUnordered::new(), busy: Vec::new(), worst: RepairOutcome::Settled }
     }
 
-    fn start(&mut self, item: RepairItem, throttle: Option<Throttle>) {
+    fn start(&mut self, item: RepairItem, class: WorkClass) {
         let custody = self.custody.clone();
         self.busy.push((item.group, item.blob));
-        self.running.push(Box::pin(async move { (item, item::get(&custody, item, throttle).await) }));
+        self.running.push(Box::pin(async move { (item, item::get(&custody, item, class).await) }));
     }
 
     async fn finish_one(&mut self, activity: &Activity) {

@@ -2,23 +2,19 @@
 //! time. The index and the log come first, because they hold the small objects and the names of all others.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use holdfast_cluster::worker::{Activity, Next, Throttle, Worker};
 use tokio::time::Instant;
 
+use super::PAGE;
 use super::stored::CHUNK;
-use super::{PAGE, client_requests};
+use crate::blob::WorkClass;
 use crate::custody::{Custody, intact};
 use crate::file::Lane;
 use crate::group::RaftGroup;
 use crate::index::IndexError;
 use crate::index::engine::Engine;
 
-/// Applies only while clients use the node.
-const THROTTLE: Throttle = Throttle::Proportional(1);
-/// The time for which blobs are read between two pauses.
-const STEP_TIME: Duration = Duration::from_millis(100);
 /// All groups share the index's files, so a check of them is valid for this multiple of its duration.
 const INDEX_VALIDITY: u32 = 10;
 
@@ -38,7 +34,7 @@ impl Worker for HandoverVerifier {
     }
 
     fn throttle(&self) -> Option<Throttle> {
-        Some(THROTTLE)
+        WorkClass::Handover.throttle()
     }
 
     async fn work(&mut self, activity: &Activity) -> Next {
@@ -106,20 +102,11 @@ impl HandoverVerifier {
                 return Ok(());
             }
 
-            let began = Instant::now();
-            let requests = client_requests(&self.custody);
             for (blob, row) in page {
-                intact::check(&self.custody, group, blob, row).await?;
+                WorkClass::Handover.scope(intact::check(&self.custody, group, blob, row)).await?;
                 let Some(read) = self.custody.verifications.count_blob() else { return Ok(()) };
                 activity.progress(format!("group {}: verified {read} blobs", group.id()));
                 after = Some(blob);
-                if began.elapsed() >= STEP_TIME {
-                    break;
-                }
-            }
-
-            if client_requests(&self.custody) != requests {
-                THROTTLE.pause_after(began, 0).await;
             }
         }
     }

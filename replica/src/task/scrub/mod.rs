@@ -25,8 +25,7 @@ use tokio::task::yield_now;
 use tokio::time::Instant;
 
 use self::checkpoint::ScrubCheckpoint;
-use self::pace::ScrubPace;
-use crate::blob::BlobForm;
+use crate::blob::{BlobForm, WorkClass};
 use crate::custody::Custody;
 use crate::custody::intact::{self, FileVerdict};
 use crate::file::{self, Files, Lane};
@@ -233,15 +232,14 @@ impl ScrubWorker {
         activity: &Activity,
     ) -> Result<(), String> {
         let mut saved = Instant::now();
-        let mut pace = ScrubPace::new(self.bytes_per_second, client_requests(&self.custody));
         loop {
             let page = group.index().reader().blob_rows(after, PAGE).map_err(|error| error.to_string())?;
             let Some((last, _)) = page.last() else { return Ok(()) };
             after = Some(*last);
             for (blob, row) in page {
                 let began = Instant::now();
-                let verdict =
-                    intact::check(&self.custody, group, blob, row).await.map_err(|error| error.to_string())?;
+                let check = WorkClass::Maintenance.scope(intact::check(&self.custody, group, blob, row));
+                let verdict = check.await.map_err(|error| error.to_string())?;
                 let unreduced = &self.custody.unreduced;
                 if verdict == FileVerdict::Intact(BlobForm::Copy) && row.k.is_coded() && !unreduced.is_full(group.id())
                 {
@@ -268,15 +266,10 @@ impl ScrubWorker {
                     saved = Instant::now();
                 }
                 activity.progress(format!("verified {} of {} MiB", report.bytes >> 20, report.total_bytes >> 20));
-                pace.pause_after(began, read, client_requests(&self.custody)).await;
+                self.bandwidth().pause_after(began, pace::charged_bytes(read, self.bytes_per_second)).await;
             }
         }
     }
-}
-
-/// A count that changes when clients read from this node or write blobs to it.
-fn client_requests(custody: &Custody) -> u64 {
-    custody.member.groups().iter().map(|group| group.reads()).sum::<u64>() + custody.blobs.stats().finished
 }
 
 /// The total size of the blobs that a group references; 0 if its index cannot be read.
