@@ -20,17 +20,20 @@ const TRAFFIC_INTERVAL = 5000;
 const KEPT = 150;
 
 /** @typedef {{cpu_millis: number, memory_bytes: number, disk_free_bytes: number, disk_total_bytes: number, index_disk_free_bytes: number | null}} Load */
-/** @typedef {{id: number, name: string, alive: boolean, draining: boolean, not_ready: string | null, version: string, load: Load | null}} Node */
+/** @typedef {keyof typeof RESOURCES} Resource */
+/** @typedef {{resource: Resource, nodes: number[]}} Overload */
+/** @typedef {{id: number, name: string, alive: boolean, draining: boolean, not_ready: string | null, version: string, load: Load | null, slow?: Resource}} Node */
 /** @typedef {{id: number, kind: string, leader: number | null, voters: number[], copies: number, copies_wanted: number, members: {lost_blobs?: number}[]}} Group */
 /** @typedef {{code: string | null, object_bytes?: number, coded_bytes: number, copied_bytes: number, disk_per_byte: number}} Storage */
 /** @typedef {{machine: string, path: string, node: string, state: "ok" | "starting" | "failed" | "unknown", detail: string | null}} Disk */
 /** @typedef {{name: string, bytes_left: number, percent: number, expected_end_ms?: number | null}} Rebuild */
 /** @typedef {{current: number, newest: number, rollback_to: string | null}} Format */
 /** @typedef {{health: keyof typeof HEALTH, problems: string[], doing: string[], todo: string[], nodes: Node[], groups: Group[], format?: Format, storage?: Storage, disks?: Disk[], rebuilds?: Rebuild[],
- *   tolerance?: import("../parts/headroom.js").Tolerance, space?: import("../parts/headroom.js").Space}} Status */
+ *   overloaded?: Overload[], tolerance?: import("../parts/headroom.js").Tolerance, space?: import("../parts/headroom.js").Space}} Status */
 
 const HEALTH = /** @type {const} */ ({ ok: "The cluster is healthy", degraded: "Degraded: the cluster needs attention", unavailable: "Unavailable: some objects cannot be written" });
-const STATES = /** @type {const} */ ({ failed: "disk failed", silent: "down", starting: "starting", leaving: "draining", well: "healthy" });
+const STATES = /** @type {const} */ ({ failed: "disk failed", silent: "down", starting: "starting", leaving: "draining", slow: "slow", overloaded: "overloaded", well: "healthy" });
+const RESOURCES = /** @type {const} */ ({ cpu: "CPU", disk_writes: "disk writes", disk_reads: "disk reads", network: "network" });
 
 /** CPU usage of each node since the page was opened.
  * @type {Map<string, number[]>} */
@@ -78,11 +81,26 @@ async function poll(interval, left, work) {
   }
 }
 
+/** The health, followed by the overloads and slow nodes, which need not have lowered it.
+ * @param {Status} status */
+function banner({ health, nodes, overloaded = [] }) {
+  const subject = health === "ok" ? "it" : "the cluster";
+  const findings = [
+    ...overloaded.map(({ resource }) => `${subject} is overloaded (${RESOURCES[resource]})`),
+    ...nodes.flatMap(({ name, slow }) => slow ? [`node ${name} is slow (${RESOURCES[slow]})`] : []),
+  ];
+  const isOnlySlow = health === "ok" && findings.length > 0;
+  const tone = isOnlySlow ? "degraded" : health;
+  const text = isOnlySlow ? `${HEALTH.ok}, but ${findings.join(", and ")}` : [HEALTH[health], ...findings].join("; ");
+  return el("div", { class: `health ${tone}`, role: "status" }, icon(tone === "ok" ? "check" : "warning"), el("strong", {}, text));
+}
+
 /** @param {Status} status */
-function overview({ health, problems, doing, todo, groups, tolerance, space, disks = [], rebuilds = [] }) {
+function overview(status) {
+  const { problems, doing, todo, groups, tolerance, space, disks = [], rebuilds = [] } = status;
   const part = (/** @type {string} */ title, /** @type {string[]} */ lines) => lines.length ? el("section", {}, el("h2", {}, title), el("ul", {}, lines.map((line) => el("li", {}, prose(line))))) : null;
   return [
-    el("div", { class: `health ${health}`, role: "status" }, icon(health === "ok" ? "check" : "warning"), el("strong", {}, HEALTH[health])),
+    banner(status),
     headroom(tolerance, space, Math.min(...groups.map(({ voters }) => voters.length))),
     el("div", { class: "troubles" }, part("Problems", problems), part("In progress", doing), part("Action required", todo)),
     repairs(disks, rebuilds),
@@ -101,11 +119,11 @@ function copiesText(groups) {
 }
 
 /** @param {Status} status */
-function details({ nodes, groups, format, storage, disks = [] }) {
+function details({ nodes, groups, format, storage, disks = [], overloaded = [] }) {
   return [
     el("table", { class: "nodes" }, el("thead", {}, el("tr", {}, column("Node"), column("CPU"),
       column("Memory", "minor number"), column("Disk"), column("Groups led", "minor number"))),
-    el("tbody", {}, nodes.map((node) => row(node, groups.filter(({ leader }) => leader === node.id).length, disks.find((disk) => disk.node === node.name))))),
+    el("tbody", {}, nodes.map((node) => row(node, groups.filter(({ leader }) => leader === node.id).length, disks.find((disk) => disk.node === node.name), overloaded)))),
     hint(copiesText(groups)),
     format ? hint(formatText(format)) : null,
     storage?.object_bytes ? hint(`Erasure coding ${storage.code ?? "is off"}: ${size(storage.coded_bytes)} in fragments, ${size(storage.copied_bytes)} in copies; ${storage.disk_per_byte.toFixed(2)} bytes of disk for a byte.`) : null,
@@ -135,12 +153,15 @@ function repairs(disks, rebuilds) {
     failed.map((disk) => el("p", {}, el("strong", {}, named(disk)), prose(` has failed: ${disk.detail}`))), progress);
 }
 
-/** @param {Node} node @param {number} leads @param {Disk | undefined} disk */
-function row({ name, alive, draining, not_ready, version, load }, leads, disk) {
-  const state = disk?.state === "failed" ? "failed" : !alive ? "silent" : not_ready ? "starting" : draining ? "leaving" : "well";
+/** @param {Node} node @param {number} leads @param {Disk | undefined} disk @param {Overload[]} overloaded */
+function row({ id, name, alive, draining, not_ready, version, load, slow }, leads, disk, overloaded) {
+  const scarce = slow ? [slow] : overloaded.filter(({ nodes }) => nodes.includes(id)).map(({ resource }) => resource);
+  const pace = slow ? "slow" : scarce.length ? "overloaded" : "well";
+  const state = disk?.state === "failed" ? "failed" : !alive ? "silent" : not_ready ? "starting" : draining ? "leaving" : pace;
+  const cause = state === pace && scarce.length ? ` (${scarce.map((resource) => RESOURCES[resource]).join(", ")})` : "";
   const { disk_total_bytes: total = 0, disk_free_bytes: free = 0, index_disk_free_bytes: index } = load ?? {};
   const used = total - free;
-  return el("tr", { class: state }, el("th", { scope: "row" }, el("span", { class: "entry" }, el("i", { class: `dot ${state}` }), el("span", {}, name)), el("small", {}, `${STATES[state]} · ${version}`),
+  return el("tr", { class: state }, el("th", { scope: "row" }, el("span", { class: "entry" }, el("i", { class: `dot ${state}` }), el("span", {}, name)), el("small", {}, `${STATES[state]}${cause} · ${version}`),
     disk ? el("small", {}, named(disk)) : null),
     el("td", {}, load && alive ? [plot(seen.get(name) ?? []), `${(load.cpu_millis / 1000).toFixed(1)} cores`] : "–"),
     el("td", { class: "minor number" }, load && alive ? size(load.memory_bytes) : "–"),

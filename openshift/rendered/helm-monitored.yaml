@@ -1923,6 +1923,135 @@ data:
          "legendFormat": "{{node}}"
         }
        ]
+      },
+      {
+       "id": 63,
+       "type": "row",
+       "title": "Slow nodes and overload",
+       "collapsed": false,
+       "panels": [],
+       "gridPos": {
+        "h": 1,
+        "w": 24,
+        "x": 0,
+        "y": 126
+       }
+      },
+      {
+       "id": 64,
+       "type": "timeseries",
+       "title": "Overloaded resources",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 0,
+        "y": 127
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "short",
+         "min": 0
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "max by (resource) (holdfast_cluster_overloaded)",
+         "legendFormat": "{{resource}}"
+        }
+       ]
+      },
+      {
+       "id": 65,
+       "type": "timeseries",
+       "title": "Slow nodes",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 6,
+        "y": 127
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "short",
+         "min": 0
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "max by (node, resource) (holdfast_node_slow) > 0",
+         "legendFormat": "{{node}} {{resource}}"
+        }
+       ]
+      },
+      {
+       "id": 66,
+       "type": "timeseries",
+       "title": "Waits for resources",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 12,
+        "y": 127
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "s",
+         "min": 0
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "max by (node, resource) (holdfast_node_wait_seconds)",
+         "legendFormat": "{{node}} {{resource}}"
+        }
+       ]
+      },
+      {
+       "id": 67,
+       "type": "timeseries",
+       "title": "Delay of new writes",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 18,
+        "y": 127
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "s",
+         "min": 0
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "max by (node) (holdfast_node_disk_delay_seconds)",
+         "legendFormat": "{{node}}"
+        }
+       ]
       }
      ]
     }
@@ -2319,6 +2448,20 @@ spec:
           annotations:
             summary: 'A disk of node {{ $labels.node }} is nearly full. New objects are rejected with 503.'
             runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastdiskfull
+        - alert: HoldfastNodeSlow
+          expr: max by (node, resource) (avg_over_time(holdfast_node_slow[5m])) > 0.5
+          for: 3m
+          labels: { severity: warning }
+          annotations:
+            summary: 'Node {{ $labels.node }} is much slower than its peers ({{ $labels.resource }}). Check it for faults, limits and other workloads.'
+            runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastnodeslow
+        - alert: HoldfastOverloaded
+          expr: max by (resource) (avg_over_time(holdfast_cluster_overloaded[5m])) > 0.5
+          for: 3m
+          labels: { severity: warning }
+          annotations:
+            summary: 'The Holdfast cluster is overloaded ({{ $labels.resource }}). Add capacity or reduce the load.'
+            runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastoverloaded
         - alert: HoldfastSlowDisk
           expr: histogram_quantile(0.99, sum by (le, node) (rate(holdfast_log_sync_duration_seconds_bucket[5m]))) > 0.1 or histogram_quantile(0.5, sum by (le, node) (rate(holdfast_blob_sync_duration_seconds_bucket[5m]))) > 1
           for: 10m

@@ -1850,6 +1850,135 @@ data:
          "legendFormat": "{{node}}"
         }
        ]
+      },
+      {
+       "id": 63,
+       "type": "row",
+       "title": "Slow nodes and overload",
+       "collapsed": false,
+       "panels": [],
+       "gridPos": {
+        "h": 1,
+        "w": 24,
+        "x": 0,
+        "y": 126
+       }
+      },
+      {
+       "id": 64,
+       "type": "timeseries",
+       "title": "Overloaded resources",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 0,
+        "y": 127
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "short",
+         "min": 0
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "max by (resource) (holdfast_cluster_overloaded)",
+         "legendFormat": "{{resource}}"
+        }
+       ]
+      },
+      {
+       "id": 65,
+       "type": "timeseries",
+       "title": "Slow nodes",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 6,
+        "y": 127
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "short",
+         "min": 0
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "max by (node, resource) (holdfast_node_slow) > 0",
+         "legendFormat": "{{node}} {{resource}}"
+        }
+       ]
+      },
+      {
+       "id": 66,
+       "type": "timeseries",
+       "title": "Waits for resources",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 12,
+        "y": 127
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "s",
+         "min": 0
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "max by (node, resource) (holdfast_node_wait_seconds)",
+         "legendFormat": "{{node}} {{resource}}"
+        }
+       ]
+      },
+      {
+       "id": 67,
+       "type": "timeseries",
+       "title": "Delay of new writes",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 18,
+        "y": 127
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "s",
+         "min": 0
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "max by (node) (holdfast_node_disk_delay_seconds)",
+         "legendFormat": "{{node}}"
+        }
+       ]
       }
      ]
     }
@@ -2315,6 +2444,24 @@ spec:
       for: 1m
       labels:
         severity: critical
+    - alert: HoldfastNodeSlow
+      annotations:
+        runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastnodeslow
+        summary: Node {{ $labels.node }} is much slower than its peers ({{ $labels.resource
+          }}). Check it for faults, limits and other workloads.
+      expr: max by (node, resource) (avg_over_time(holdfast_node_slow[5m])) > 0.5
+      for: 3m
+      labels:
+        severity: warning
+    - alert: HoldfastOverloaded
+      annotations:
+        runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastoverloaded
+        summary: The Holdfast cluster is overloaded ({{ $labels.resource }}). Add
+          capacity or reduce the load.
+      expr: max by (resource) (avg_over_time(holdfast_cluster_overloaded[5m])) > 0.5
+      for: 3m
+      labels:
+        severity: warning
     - alert: HoldfastSlowDisk
       annotations:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastslowdisk

@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 use super::key_check::KeySampler;
 use super::status::ClusterStatus;
+use super::status::pressure::has_symptoms;
 use super::{Cluster, READ_TIMEOUT, WATCH_INTERVAL};
 
 /// How often the zones of the nodes are fetched. The root leader collects them at the same interval.
@@ -43,6 +44,16 @@ struct ProblemSampler {
     was_at_rest: bool,
 }
 
+impl ProblemSampler {
+    /// Reads can overload a cluster whose groups are all quiescent.
+    fn is_at_rest(&self) -> bool {
+        let view = self.cluster.router.membership().view();
+        let now = Instant::now();
+        let mut pressures = view.layout().nodes.iter().filter_map(|node| view.alive(node.id, now)?.load.pressure);
+        view.is_at_rest(now) && !pressures.any(has_symptoms)
+    }
+}
+
 impl Worker for ProblemSampler {
     const NAME: &'static str = "status-problems";
     const RUNS_AT_START: bool = true;
@@ -54,7 +65,7 @@ impl Worker for ProblemSampler {
     async fn work(&mut self, _: &Activity) -> Next {
         let cluster = &self.cluster;
         // A status costs time for every shard, and nothing begins or ends while the cluster is at rest.
-        let at_rest = cluster.router.membership().view().is_at_rest(Instant::now());
+        let at_rest = self.is_at_rest();
         if !(std::mem::replace(&mut self.was_at_rest, at_rest) && at_rest)
             && let Some(view) = cluster.view()
         {

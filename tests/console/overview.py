@@ -37,6 +37,22 @@ def domains_are_named_and_no_promise_outlasts_the_status(world: World) -> None:
     expect(tolerance).to_have_count(0)
 
 
+def a_slow_node_is_told_from_an_overloaded_cluster(world: World) -> None:
+    page = world.page()
+    status = call(page, "GET", "v1/cluster") | {"health": "ok", "overloaded": []}
+    node = status["nodes"][0]
+    node["slow"] = "network"
+    page.route("**/v1/cluster", lambda route: route.fulfill(json=status))
+    world.open(page, "cluster")
+    expect(page.locator(".health")).to_have_text(f"The cluster is healthy, but node {node['name']} is slow (network)")
+    expect(page.locator("table.nodes")).to_contain_text("slow (network)")
+
+    del node["slow"]
+    status |= {"health": "degraded", "overloaded": [{"resource": "disk_writes", "nodes": [node["id"]]}]}
+    expect(page.locator(".health")).to_contain_text("needs attention; the cluster is overloaded (disk writes)")
+    expect(page.locator("table.nodes")).to_contain_text("overloaded (disk writes)")
+
+
 def requests_and_errors_reach_the_charts(world: World) -> None:
     page = world.root()
     world.open(page, "cluster")
@@ -84,6 +100,7 @@ with opened(arguments(__doc__).parse_args()) as fresh:
     checks = [
         a_single_node_survives_no_failure,
         domains_are_named_and_no_promise_outlasts_the_status,
+        a_slow_node_is_told_from_an_overloaded_cluster,
         requests_and_errors_reach_the_charts,
         silence_is_a_gap_and_missing_gateways_are_named,
     ]

@@ -145,6 +145,20 @@ spec:
           annotations:
             summary: 'A disk of node {{ $labels.node }} is nearly full. New objects are rejected with 503.'
             runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastdiskfull
+        - alert: HoldfastNodeSlow
+          expr: max by (node, resource) (avg_over_time(holdfast_node_slow[5m])) > 0.5
+          for: 3m
+          labels: { severity: warning }
+          annotations:
+            summary: 'Node {{ $labels.node }} is much slower than its peers ({{ $labels.resource }}). Check it for faults, limits and other workloads.'
+            runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastnodeslow
+        - alert: HoldfastOverloaded
+          expr: max by (resource) (avg_over_time(holdfast_cluster_overloaded[5m])) > 0.5
+          for: 3m
+          labels: { severity: warning }
+          annotations:
+            summary: 'The Holdfast cluster is overloaded ({{ $labels.resource }}). Add capacity or reduce the load.'
+            runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastoverloaded
         - alert: HoldfastSlowDisk
           expr: histogram_quantile(0.99, sum by (le, node) (rate(holdfast_log_sync_duration_seconds_bucket[5m]))) > 0.1 or histogram_quantile(0.5, sum by (le, node) (rate(holdfast_blob_sync_duration_seconds_bucket[5m]))) > 1
           for: 10m

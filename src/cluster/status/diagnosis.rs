@@ -6,15 +6,10 @@ use super::drain::DrainProgress;
 use super::{ClusterStatus, Health, NodeLoad, NodeView, RaftGroupView, drain};
 use crate::tls::date;
 
-/// The replication lag, in log entries, above which a voter is reported.
-pub(super) const LAG_ENTRIES: u64 = 1000;
 /// A disk is reported if less than 1/N of it is free.
 pub(super) const DISK_PART: u64 = 20;
 /// With this much free space, large objects fit regardless of the size of the disk.
 const AMPLE_DISK_BYTES: u64 = 512 << 20;
-
-/// The fsync latency from which a node considers its disk slow.
-const SLOW_SYNC_US: u32 = holdfast_replica::log::SLOW_P99_US as u32;
 
 const INDEX_DISK: &str = "index disk";
 pub(super) const FULL_DISK_ADVICE: &str =
@@ -111,13 +106,6 @@ impl ClusterStatus {
                 DrainProgress::Empty { .. } | DrainProgress::Unconfirmed { .. } => self.todo(progress.to_string()),
                 progress => self.doing(progress.to_string()),
             }
-        }
-        if let Some(load) = node.load.as_ref().filter(|load| load.sync_us >= SLOW_SYNC_US) {
-            let (short, ms) = (&node.name, load.sync_us / 1000);
-            self.doing(format!(
-                "the disk of {short} is slow (fsync takes up to {ms} ms): its leaderships move to faster voters"
-            ));
-            self.todo(format!("check whether the disk of {short} is failing or shared with another workload"));
         }
         for (disk, free, _) in node.load.iter().flat_map(disks_of).filter(|(_, free, total)| *free < total / DISK_PART)
         {
@@ -250,9 +238,12 @@ impl ClusterStatus {
                     self.problem(Health::Degraded, format!("node {name} is a voter of {what} but does not serve it"))
                 }
                 Some(member) => {
-                    let lag = front.saturating_sub(member.applied);
-                    if lag > LAG_ENTRIES {
-                        self.doing(format!("{name} is catching up in {what}"));
+                    if member.behind {
+                        // A slow node may fall further behind.
+                        if self.nodes.iter().all(|node| node.id != *voter || node.slow.is_none()) {
+                            self.doing(format!("{name} is catching up in {what}"));
+                        }
+                        let lag = front.saturating_sub(member.applied);
                         self.problem(Health::Degraded, format!("node {name} is {lag} entries behind in {what}"));
                     }
                     if let count @ 1.. = member.fetching_blobs() {

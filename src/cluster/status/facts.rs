@@ -38,6 +38,7 @@ pub fn nodes(view: &ClusterView) -> Vec<NodeView> {
             let heard = view.heartbeats.iter().find(|(heartbeat, _)| heartbeat.node.id == info.id);
             let said = heard.map(|(heartbeat, _)| heartbeat);
             let build = said.and_then(|said| said.build.as_ref());
+            let pressure = heard.filter(|(_, age)| is_alive(*age)).and_then(|(heartbeat, _)| heartbeat.load.pressure);
             NodeView {
                 id: info.id.0,
                 name: info.name.clone(),
@@ -60,6 +61,8 @@ pub fn nodes(view: &ClusterView) -> Vec<NodeView> {
                 scrub_found_damage: said.is_some_and(|said| said.files.scrub_found_damage),
                 file_system: said.and_then(|said| said.files.file_system).map(|id| format!("{id:016x}")),
                 clock_ahead_ms: None,
+                slow: pressure.and_then(|pressure| pressure.slow).map(Into::into),
+                waits: pressure.map(Into::into),
                 load: said.map(|said| said.load.into()),
             }
         })
@@ -156,6 +159,7 @@ fn member(by: &Heartbeat, status: &GroupStatus) -> MemberView {
         last_log: status.last_log,
         committed: status.committed,
         applied: status.applied,
+        behind: false,
         missing_blobs: status.missing_blobs,
         lost_blobs: unreadable.map_or(0, |blobs| blobs.lost),
         unreachable_blobs: unreadable.map_or(0, |blobs| blobs.unreachable),

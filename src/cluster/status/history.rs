@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use holdfast_wire::balance::{Balance, FailureDomain, Growth, RebuildProgress, Replacement};
 
 use super::disks::MachineReport;
+use super::lag::LagHistory;
+use super::pressure::PressureHistory;
 use super::{ClusterStatus, MemberView};
 
 /// A blob that has been missing for this long is not merely in transit.
@@ -17,6 +19,8 @@ pub struct StatusHistory {
     short: BTreeMap<u32, u64>,
     /// For each group and node with missing blobs: its applied index when that was first seen, and the time.
     lacking: BTreeMap<(u32, u64), (u64, u64)>,
+    lag: LagHistory,
+    pub(super) pressure: PressureHistory,
     /// Nodes whose disks are full.
     full: BTreeMap<u64, u64>,
     /// The connection errors of nodes that are down.
@@ -78,6 +82,7 @@ impl StatusHistory {
     /// Records the problems at `now_ms`, and writes their start times into `status`.
     pub fn update(&mut self, status: &mut ClusterStatus, now_ms: u64) {
         self.count_copies(status, now_ms);
+        self.lag.update(status, now_ms);
         let silent = |status: &ClusterStatus, id: u64| {
             let node = status.nodes.iter().find(|node| node.id == id && !node.alive);
             node.and_then(|node| node.heartbeat_age_ms)

@@ -13,10 +13,12 @@ pub mod format;
 pub mod history;
 mod identity;
 mod keys;
+mod lag;
 mod ldap;
 pub mod leaving;
 pub mod load;
 pub mod placement;
+pub mod pressure;
 pub mod rebuild;
 pub mod replication;
 pub mod site;
@@ -42,6 +44,7 @@ use format::FormatView;
 use history::StatusHistory;
 use leaving::LeavingNodeView;
 use load::ClusterLoad;
+use pressure::{NodeResource, NodeWaits, OverloadView};
 use rebuild::RebuildView;
 use replication::ReplicationStatus;
 use site::SiteView;
@@ -97,6 +100,9 @@ pub struct ClusterStatus {
     /// The space for objects. Absent while the nodes have not reported their disks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub space: Option<UsableSpace>,
+    /// The resources that the cluster has been short of for ten seconds.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub overloaded: Vec<OverloadView>,
     /// The problems, one sentence each.
     pub problems: Vec<String>,
     /// The recovery and maintenance work in progress.
@@ -194,6 +200,12 @@ pub struct NodeView {
     pub file_system: Option<String>,
     /// How far its clock is ahead of the cluster time. Absent if it is down, or no majority of the machines agrees.
     pub clock_ahead_ms: Option<i64>,
+    /// The resource that makes it much slower than its peers, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub slow: Option<NodeResource>,
+    /// Absent if it is down, or runs a release that does not measure them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waits: Option<NodeWaits>,
     /// The load in its last heartbeat.
     pub load: Option<NodeLoad>,
 }
@@ -256,6 +268,9 @@ pub struct MemberView {
     pub last_log: u64,
     pub committed: u64,
     pub applied: u64,
+    /// Whether it is alive, and has many or old committed entries left to apply. It may lack their blobs too.
+    #[serde(default)]
+    pub behind: bool,
     /// The number of blobs that it lacks, including the lost and unreachable ones.
     pub missing_blobs: u64,
     /// The missing blobs that no node of the cluster can supply or rebuild.
@@ -308,6 +323,7 @@ impl ClusterStatus {
         status.space = UsableSpace::of(&status);
         status.add_disks(&since.machines);
         status.add_clocks(view);
+        status.add_pressure(&since.pressure);
         status.diagnose();
         status.diagnose_leaving();
         status.diagnose_placement(&since.replacements, since.growth);
@@ -327,6 +343,7 @@ impl ClusterStatus {
             time: None,
             tolerance: None,
             space: None,
+            overloaded: Vec::new(),
             problems: Vec::new(),
             doing: Vec::new(),
             todo: Vec::new(),
@@ -345,6 +362,7 @@ impl ClusterStatus {
             site: None,
         };
         since.update(&mut status, now_ms);
+        since.pressure.update(view, now_ms);
         status
     }
 

@@ -11,7 +11,6 @@ use holdfast_replica::plan::domains::may_fail;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::diagnosis::LAG_ENTRIES;
 use super::history::StatusHistory;
 use super::{ClusterStatus, MemberView, NodeView, RaftGroupView};
 
@@ -54,10 +53,9 @@ impl FaultTolerance {
 
 impl<'a> IntactVoters<'a> {
     fn of(group: &RaftGroupView, sound: &BTreeMap<u64, &'a NodeView>, history: &StatusHistory, now_ms: u64) -> Self {
-        let committed = group.members.iter().map(|member| member.committed).max().unwrap_or(0);
         let is_intact = |member: &&MemberView| {
             group.voters.contains(&member.node)
-                && committed.saturating_sub(member.applied) <= LAG_ENTRIES
+                && !member.behind
                 && member.unreachable_blobs + member.unchecked_blobs == 0
                 && !history.lacks_old_blobs(group.id, member, now_ms)
         };

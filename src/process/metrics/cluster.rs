@@ -8,6 +8,7 @@ use holdfast_wire::metrics::{MetricsPage, unlabeled};
 use crate::cluster::status::clocks::TimeState;
 use crate::cluster::status::disks::{DiskState, DiskView};
 use crate::cluster::status::expiry::ExpiryState;
+use crate::cluster::status::pressure::NodeResource;
 use crate::cluster::status::rebuild::RebuildView;
 use crate::cluster::status::storage::StorageStatus;
 use crate::cluster::status::{ClusterStatus, Health, MemberView, NodeView, RaftGroupView};
@@ -124,6 +125,7 @@ pub fn collect(page: &mut MetricsPage<'_>, status: &ClusterStatus) -> fmt::Resul
             status.nodes.iter().filter_map(|node| Some((vec![("node", node.name.clone())], read(node)?))),
         )?;
     }
+    pressure(page, status)?;
     disks(page, &status.disks)?;
     // A disk that replaced another may fail before the rebuild has ended. A name must have only one sample.
     let newest: BTreeMap<&String, &RebuildView> = status.rebuilds.iter().map(|it| (&it.name, it)).collect();
@@ -154,6 +156,34 @@ pub fn collect(page: &mut MetricsPage<'_>, status: &ClusterStatus) -> fmt::Resul
         page.gauge(name, help, samples)?;
     }
     storage(page, status.storage.as_ref())
+}
+
+/// A node that is down, or does not measure its waits, has no samples.
+fn pressure(page: &mut MetricsPage<'_>, status: &ClusterStatus) -> fmt::Result {
+    let label = |resource: NodeResource| ("resource", resource.as_str().to_owned());
+    let is_overloaded = |resource| status.overloaded.iter().any(|overload| overload.resource == resource);
+    page.gauge(
+        "holdfast_cluster_overloaded",
+        "Whether most voters of a group are short of `cpu`, `disk_writes`, `disk_reads` or `network`.",
+        NodeResource::all().map(|resource| (vec![label(resource)], u64::from(is_overloaded(resource)))),
+    )?;
+
+    let mut verdicts = Vec::new();
+    let mut waits = Vec::new();
+    let mut delays = Vec::new();
+    for node in &status.nodes {
+        let Some(measured) = node.waits else { continue };
+        for resource in NodeResource::all() {
+            let labels = vec![("node", node.name.clone()), label(resource)];
+            verdicts.push((labels.clone(), u64::from(node.slow == Some(resource))));
+            waits.push((labels, f64::from(measured.ms(resource)) / 1000.0));
+        }
+        delays.push((vec![("node", node.name.clone())], f64::from(measured.disk_delay_ms) / 1000.0));
+    }
+
+    page.gauge("holdfast_node_slow", "Whether the resource makes the node much slower than its peers.", verdicts)?;
+    page.gauge("holdfast_node_wait_seconds", "Recent wait of the node for the resource.", waits)?;
+    page.gauge("holdfast_node_disk_delay_seconds", "How long a new write would wait for earlier ones.", delays)
 }
 
 /// The disks of a machine that does not respond have no samples.
@@ -210,8 +240,10 @@ fn storage(page: &mut MetricsPage<'_>, storage: Option<&StorageStatus>) -> fmt::
 #[cfg(test)]
 mod tests {
     use holdfast_wire::metrics::MetricsRegistry;
+    use holdfast_wire::pressure::Resource;
 
     use super::*;
+    use crate::cluster::status::pressure::tests::{WatchedCluster, short_of, slow};
     use crate::cluster::status::storage::tests::CodedCluster;
     use crate::cluster::status::tests::healthy;
 
@@ -222,6 +254,27 @@ mod tests {
         registry.register(move |page| collect(page, &cluster.status()));
         let text = registry.render();
         for expected in ["holdfast_storage_disk_ratio 1.5", r#"holdfast_group_spare_fragments{group="1"} 0"#] {
+            assert!(text.lines().any(|line| line == expected), "{expected}:\n{text}");
+        }
+    }
+
+    #[test]
+    fn a_slow_node_and_an_overload_name_their_resources() {
+        let mut cluster = WatchedCluster::healthy();
+        cluster.report(&[1, 2], short_of(Resource::DiskReads));
+        cluster.report(&[3], slow(Resource::Network));
+        let status = cluster.after(10);
+
+        let mut registry = MetricsRegistry::default();
+        registry.register(move |page| collect(page, &status));
+        let text = registry.render();
+        for expected in [
+            r#"holdfast_cluster_overloaded{resource="disk_reads"} 1"#,
+            r#"holdfast_cluster_overloaded{resource="network"} 0"#,
+            r#"holdfast_node_slow{node="n1",resource="disk_reads"} 0"#,
+            r#"holdfast_node_slow{node="n3",resource="network"} 1"#,
+            r#"holdfast_node_wait_seconds{node="n3",resource="network"} 0.8"#,
+        ] {
             assert!(text.lines().any(|line| line == expected), "{expected}:\n{text}");
         }
     }
