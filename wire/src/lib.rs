@@ -9,6 +9,7 @@
 
 pub mod acl;
 pub mod audit;
+pub mod awake;
 pub mod backoff;
 pub mod backup;
 pub mod balance;

@@ -6,6 +6,26 @@
 pub enum PlantedBug {
     /// A vote is acknowledged before it is on disk.
     VoteUnsynced,
+    /// The response to a heartbeat waits for the follower's pending syncs.
+    HeartbeatWaits,
+    /// A candidate waits only 300 ms for a vote.
+    VoteTimesOut,
+    /// A member campaigns, and supports other campaigns, while its vote is being synced.
+    CampaignInterrupted,
+    /// A process takes its own stall for a peer's silence.
+    StallCounted,
+    /// An append with entries is answered at once, like a heartbeat.
+    EntriesAsHeartbeat,
+    /// An empty append is answered at once although its preceding entry is not synced.
+    HeartbeatUnsynced,
+    /// An empty append is answered by what was synced for another leader.
+    HeartbeatOtherLeader,
+    /// The ballot of a leader for which the member has not voted counts before it is synced.
+    LeaderUnsynced,
+    /// A leader's heartbeat succeeds after a vote for a later candidate.
+    HeartbeatDeposed,
+    /// A leader that no quorum answers goes on proposing.
+    ProposesWithoutLease,
     /// Entries are acknowledged before they are on disk.
     EntriesUnsynced,
     /// A blob's name is not synced.
@@ -194,8 +214,18 @@ pub enum PlantedBug {
 
 impl PlantedBug {
     /// Every bug, by its name.
-    pub const ALL: [(&'static str, Self); 93] = [
+    pub const ALL: [(&'static str, Self); 103] = [
         ("vote-unsynced", Self::VoteUnsynced),
+        ("heartbeat-waits", Self::HeartbeatWaits),
+        ("vote-times-out", Self::VoteTimesOut),
+        ("campaign-interrupted", Self::CampaignInterrupted),
+        ("stall-counted", Self::StallCounted),
+        ("entries-as-heartbeat", Self::EntriesAsHeartbeat),
+        ("heartbeat-unsynced", Self::HeartbeatUnsynced),
+        ("heartbeat-other-leader", Self::HeartbeatOtherLeader),
+        ("leader-unsynced", Self::LeaderUnsynced),
+        ("heartbeat-deposed", Self::HeartbeatDeposed),
+        ("proposes-without-lease", Self::ProposesWithoutLease),
         ("entries-unsynced", Self::EntriesUnsynced),
         ("name-unsynced", Self::NameUnsynced),
         ("one-replica", Self::OneReplica),

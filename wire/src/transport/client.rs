@@ -1,7 +1,8 @@
 //! The client side. Each target has one multiplexed connection for small requests and a pool of keep-alive connections
-//! for everything else.
+//! for everything else. Timeouts do not count the [stalls](crate::awake) of this process.
 
 use std::collections::HashMap;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,13 +18,14 @@ use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::io::AsyncWriteExt;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::Instant;
 use tokio_util::task::TaskTracker;
 
 use super::dial::PeerDialer;
 use super::pool::{Pool, Sender};
 use super::shared::{SHARED_MAX, SharedConnection, SharedResponse};
 use super::{DEDICATED, SHARED, decode, encode, is_urgent, join, split, unknown};
+use crate::awake::{timeout, timeout_at};
 use crate::error::CallError;
 use crate::handshake::{ClusterSecret, PeerIdentity};
 use crate::id::{ClusterId, NodeId};
@@ -56,7 +58,7 @@ pub struct Client {
 }
 
 struct ClientShared {
-    dialer: PeerDialer,
+    dialer: Arc<PeerDialer>,
     /// Two pools: one for throttled connections that carry large bodies, and one for urgent requests.
     idle: [Arc<Pool>; 2],
     in_common: Mutex<HashMap<PeerTarget, SharedSlot>>,
@@ -67,9 +69,18 @@ struct ClientShared {
 impl Client {
     /// A client that proves its membership with `secret`.
     pub fn new(seams: Seams, secret: ClusterSecret) -> Self {
+        Self::with_dialer(Arc::new(PeerDialer::new(seams, secret)))
+    }
+
+    /// A client whose requests never queue behind those of this one.
+    pub fn with_own_connections(&self) -> Self {
+        Self::with_dialer(self.shared.dialer.clone())
+    }
+
+    fn with_dialer(dialer: Arc<PeerDialer>) -> Self {
         Self {
             shared: Arc::new(ClientShared {
-                dialer: PeerDialer::new(seams, secret),
+                dialer,
                 idle: Default::default(),
                 in_common: Mutex::default(),
                 tasks: TaskTracker::new(),
@@ -98,7 +109,7 @@ impl Client {
     ) -> Result<(Bytes, Body), CallError> {
         let deadline = Instant::now() + within;
         while head.len() + payload.len() <= SHARED_MAX {
-            let connection = timeout_at(deadline, self.in_common(target, within)).await;
+            let connection = timeout_at(deadline, pin!(self.in_common(target, within))).await;
             let connection = connection.map_err(|_| no_connection(target, within))??;
             match connection.ask(path, head.clone(), payload.clone(), deadline).await {
                 Some(Ok(SharedResponse::Here(head, payload))) => return Ok((head, payload.into())),
@@ -148,25 +159,23 @@ impl Client {
             .body(UnsyncBoxBody::new(StreamBody::new(frames)))
             .expect("a request of constant parts is well formed");
         let urgent = is_urgent(path);
-        let sent = async {
-            loop {
+        let exchanged = pin!(async {
+            let (sender, response) = loop {
                 let mut sender = self.dedicated(target, urgent).await?;
                 match sender.try_send_request(request).await {
-                    Ok(response) => return Ok((sender, response)),
+                    Ok(response) => break (sender, response),
                     // The peer had closed this keep-alive connection, so nothing was sent.
                     Err(mut failed) => match failed.take_message() {
                         Some(unsent) => request = unsent,
                         None => return Err(unknown(failed.error())),
                     },
                 }
-            }
-        };
-        let (sender, response) = timeout_at(deadline, sent)
-            .await
-            .map_err(|_| CallError::Unknown { reason: format!("timed out after {within:?}") })??;
-        let status = response.status();
-        let body = self.pool(urgent).body(target, sender, response.into_body());
-        let (head, payload) = timeout_at(deadline, split(body))
+            };
+            let status = response.status();
+            let body = self.pool(urgent).body(target, sender, response.into_body());
+            Ok((status, split(body).await?))
+        });
+        let (status, (head, payload)) = timeout_at(deadline, exchanged)
             .await
             .map_err(|_| CallError::Unknown { reason: format!("timed out after {within:?}") })??;
         match status {
@@ -209,7 +218,7 @@ impl Client {
         let (client, peer) = (self.clone(), target.clone());
         let dialing = self.shared.tasks.spawn(async move {
             let within = within.max(DIAL_TIMEOUT_MIN);
-            let opened = timeout(within, client.open(&peer, SHARED)).await;
+            let opened = timeout(within, pin!(client.open(&peer, SHARED))).await;
             let (stream, _) = opened.map_err(|_| no_connection(&peer, within))??;
             let (new, driving) = SharedConnection::new(stream);
             client.shared.tasks.spawn(driving);
@@ -239,11 +248,11 @@ impl Client {
 
     /// Connects, performs the handshake and announces the connection's `mode`.
     async fn open(&self, target: &PeerTarget, mode: u8) -> Result<(Box<dyn Connection>, PeerIdentity), CallError> {
-        let connecting = async {
+        let connecting = pin!(async {
             let (mut stream, identity) = Box::pin(self.shared.dialer.dial(target)).await?;
             stream.write_u8(mode).await.map_err(|error| error.to_string())?;
             Ok::<_, String>((stream, identity))
-        };
+        });
         match timeout(CONNECT_TIMEOUT, connecting).await {
             Ok(Ok(opened)) => Ok(opened),
             Ok(Err(reason)) => Err(CallError::Unreachable { reason: format!("{}: {reason}", target.address) }),

@@ -17,6 +17,7 @@
 //! | [`LAYOUT_ONCE`] | A layout that was sent before is left empty. |
 //! | [`CHANGES`] | The layout and the lists are left empty, and their changes come between the length and the heartbeat. |
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,6 +28,7 @@ use serde::{Deserialize, Serialize};
 
 use super::encode;
 use super::heartbeat_changes::Baseline;
+use crate::awake;
 use crate::heartbeat::{AppliedHash, DurableMark, Heartbeat, Layout, Load};
 use crate::service::Body;
 use crate::shared_list::SharedList;
@@ -137,7 +139,8 @@ pub fn read_heartbeats(head: &[u8], payload: Body) -> impl Stream<Item = Heartbe
                     return Some((heartbeat, (stream, buffer, received)));
                 }
             }
-            match tokio::time::timeout(SILENCE, stream.next()).await {
+            let next = awake::timeout(SILENCE, pin!(stream.next())).await;
+            match next {
                 Ok(Some(Ok(chunk))) => buffer.extend_from_slice(&chunk),
                 _ => return None,
             }

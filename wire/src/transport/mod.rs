@@ -30,6 +30,7 @@ pub use heartbeats::{CHANGES, HEARTBEATS, LAYOUT_ONCE, read_heartbeats, serve_he
 pub use log_throttle::LogThrottle;
 pub use remote::{CALL, RemoteReplica, read_call, serve_call};
 pub use server::{IdentityProvider, PeerHandler, serve};
+pub use shared::SHARED_MAX;
 pub use waiting_room::{Seat, SeatInUse, WaitingRoom};
 
 /// Exposes the wire format to fuzz targets.

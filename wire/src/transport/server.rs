@@ -25,6 +25,7 @@ use tokio_util::task::TaskTracker;
 
 use super::shared::serve_shared;
 use super::{DEDICATED, SHARED, Seat, WaitingRoom, encode, is_urgent, join, split};
+use crate::awake;
 use crate::error::CallError;
 use crate::handshake::{self, ClusterSecret, PeerIdentity};
 use crate::id::ClusterId;
@@ -121,7 +122,7 @@ async fn connection(
         }
         Ok::<_, String>((accepted, stream.read_u8().await.map_err(|error| error.to_string())?))
     };
-    let shaken = timeout(HANDSHAKE_TIMEOUT, seat.unless_evicted(shaking)).await;
+    let shaken = awake::timeout(HANDSHAKE_TIMEOUT, pin!(seat.unless_evicted(shaking))).await;
     let (accepted, purpose) = shaken.ok().flatten().ok_or("the handshake timed out")??;
     drop(seat);
 

@@ -1,6 +1,7 @@
 //! The client side of a shared connection, with many requests in flight and responses in any order.
 
 use std::collections::HashMap;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
@@ -9,10 +10,11 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::io::{ReadHalf, WriteHalf};
 use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::frame::{Frame, FrameKind, FrameReader, FrameWriter, Outbox, outbox};
+use crate::awake::{stall, timeout_at};
 use crate::error::CallError;
 use crate::seam::Connection;
 use crate::transport::decode;
@@ -22,7 +24,7 @@ use crate::transport::decode;
 const SILENCE_TIMEOUT: Duration = Duration::from_millis(1500);
 /// How often to check for silence. After this much of it, a ping is sent, which the peer answers even while all its
 /// requests are blocked.
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// If more bytes than this are waiting to be written, the peer is not keeping up.
 const WAITING_MAX: usize = 32 << 20;
 
@@ -72,10 +74,9 @@ impl SharedConnection {
     ) {
         let reading = async {
             let mut incoming = FrameReader::new(read);
-            while let Ok(Some(frame)) = incoming.next().await {
+            while let Ok(Some(frame)) = incoming.next(|| self.end_silence()).await {
                 self.hear(frame);
-                let waited_for = self.waiters.lock().as_ref().is_some_and(|waiters| !waiters.is_empty());
-                *self.due.lock() = waited_for.then(Instant::now);
+                self.end_silence();
             }
         };
         let writing = async {
@@ -98,6 +99,11 @@ impl SharedConnection {
         }
     }
 
+    fn end_silence(&self) {
+        let waited_for = self.waiters.lock().as_ref().is_some_and(|waiters| !waiters.is_empty());
+        *self.due.lock() = waited_for.then(Instant::now);
+    }
+
     fn hear(&self, frame: Frame) {
         let answer = match frame.kind {
             FrameKind::Answer => Ok(SharedResponse::Here(frame.head, frame.payload)),
@@ -117,8 +123,14 @@ impl SharedConnection {
     /// Returns when the other side has been silent for too long.
     async fn watch(&self) {
         loop {
+            let expected = Instant::now() + POLL_INTERVAL;
             sleep(POLL_INTERVAL).await;
-            let silent = self.due.lock().map(|since| since.elapsed());
+
+            let now = Instant::now();
+            let silent = self.due.lock().as_mut().map(|since| {
+                *since = now.min(*since + stall(expected, now));
+                now - *since
+            });
             match silent {
                 Some(silent) if silent >= SILENCE_TIMEOUT => return,
                 Some(silent) if silent >= POLL_INTERVAL => {
@@ -176,7 +188,7 @@ impl SharedConnection {
         let sent = Instant::now();
         self.due.lock().get_or_insert(sent);
         waiting.outbox.put(Frame { kind: FrameKind::Ask, id, path, head, payload });
-        let answer = timeout_at(deadline, answered).await;
+        let answer = timeout_at(deadline, pin!(answered)).await;
         Some(match answer {
             Ok(answer) => {
                 waiting.answered = true;

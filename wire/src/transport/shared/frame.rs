@@ -218,10 +218,14 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     }
 
     /// The next frame; `None` at the end of the stream.
-    pub async fn next(&mut self) -> io::Result<Option<Frame>> {
+    /// `on_partial` is called whenever it has to wait for the rest of a frame.
+    pub async fn next(&mut self, mut on_partial: impl FnMut()) -> io::Result<Option<Frame>> {
         loop {
             if let Some(frame) = Frame::take(&mut self.buffer)? {
                 return Ok(Some(frame));
+            }
+            if !self.buffer.is_empty() {
+                on_partial();
             }
             // While frames still reference the buffer, reserving space allocates a new one.
             if self.buffer.capacity() - self.buffer.len() < READ / 8 && self.buffer.len() < READ / 8 {

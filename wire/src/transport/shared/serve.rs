@@ -8,9 +8,11 @@ use std::task::Poll;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::task::AbortHandle;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::connection::POLL_INTERVAL;
 use super::frame::{Frame, FrameKind, FrameReader, SHARED_MAX, outbox};
 use crate::error::CallError;
 use crate::seam::Connection;
@@ -44,9 +46,17 @@ pub async fn serve_shared(
         let _give_up = CancelOnDrop(running.clone());
         let mut incoming = FrameReader::new(read);
         let mut asked_to_go = false;
+        let mut reported = Instant::now();
         loop {
+            // On a slow link, the client's pings are stuck behind its requests.
+            let report_progress = || {
+                if reported.elapsed() >= POLL_INTERVAL {
+                    reported = Instant::now();
+                    outbox.put(Frame::bare(FrameKind::Pong, 0));
+                }
+            };
             let frame = tokio::select! {
-                frame = incoming.next() => frame?,
+                frame = incoming.next(report_progress) => frame?,
                 () = stop.cancelled(), if !asked_to_go => {
                     asked_to_go = true;
                     outbox.put(Frame::bare(FrameKind::GoAway, 0));

@@ -7,12 +7,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, ReadHalf, WriteHalf, duplex, split};
 use tokio::sync::Notify;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::SHARED_MAX;
+use super::{SHARED_MAX, SharedConnection, SharedResponse, serve_shared};
 use crate::error::CallError;
 use crate::handshake::{ClusterSecret, PeerIdentity};
 use crate::seam::{Connection, Listener, MemoryNet, Net, Seams};
@@ -223,4 +224,31 @@ async fn requests_that_wait_less_long_than_a_dial_takes_do_not_cancel_it() {
     };
     let succeeded = futures::future::join_all((0..50).map(ask)).await;
     assert!(!succeeded[0] && succeeded[25..].iter().all(|ok| *ok), "{succeeded:?}");
+}
+
+/// Copies 40 KiB a second.
+async fn trickle(mut from: ReadHalf<DuplexStream>, mut to: WriteHalf<DuplexStream>) {
+    let mut chunk = [0; 4096];
+    while let Ok(len @ 1..) = from.read(&mut chunk).await
+        && to.write_all(&chunk[..len]).await.is_ok()
+    {
+        sleep(Duration::from_millis(100)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_frame_that_takes_seconds_on_a_slow_link_is_not_silence() {
+    let (client, near) = duplex(1 << 20);
+    let (server, far) = duplex(1 << 20);
+    let (near_read, near_write) = split(near);
+    let (far_read, far_write) = split(far);
+    tokio::spawn(trickle(near_read, far_write));
+    tokio::spawn(trickle(far_read, near_write));
+    tokio::spawn(serve_shared(Box::new(server), Arc::new(Arc::new(Echo::default())), CancellationToken::new()));
+    let (connection, driving) = SharedConnection::new(Box::new(client));
+    tokio::spawn(driving);
+
+    let deadline = tokio::time::Instant::now() + 10 * WITHIN;
+    let response = connection.ask("/echo", vec![0; 8].into(), vec![1; 200_000].into(), deadline).await;
+    assert!(matches!(response, Some(Ok(SharedResponse::Here(_, payload))) if payload.len() == 200_000));
 }
