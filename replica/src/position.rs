@@ -22,3 +22,10 @@ pub struct Ballot {
     /// Whether a quorum has granted the vote, making `node` the leader.
     pub committed: bool,
 }
+
+impl Ballot {
+    /// Orders candidates and leaders. A ballot keeps its rank when it is committed.
+    pub fn rank(&self) -> (u64, NodeId) {
+        (self.term, self.node)
+    }
+}

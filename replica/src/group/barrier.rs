@@ -227,32 +227,32 @@ impl RaftGroup {
             Precondition::CommittedLeaderId { committed_leader_id: leadership },
             Precondition::LastMembershipLogId { last_membership_log_id: membership },
         ];
-        self.timers.wake().await;
-        let changed = self.raft.change_membership_if(ChangeMembers::ReplaceAllVoters(target), false, conditions).await;
-        changed.map(drop).map_err(|error| {
-            *self.gate.barrier.lock() = None;
-            error.to_string()
-        })
+        let changed = async {
+            self.timers.wake().await.map_err(|error| error.to_string())?;
+            let change = ChangeMembers::ReplaceAllVoters(target);
+            self.raft.change_membership_if(change, false, conditions).await.map_err(|error| error.to_string())
+        };
+        changed.await.map(drop).inspect_err(|_| *self.gate.barrier.lock() = None)
     }
 
     /// Completes the voter change that `joint` is in the middle of. Its barrier was passed before it began.
     pub(crate) async fn finish_voter_change(&self, mut joint: GroupMembership) -> Result<(), String> {
         let change = ChangeMembers::ReplaceAllVoters(joint.sets.pop().unwrap_or_default());
         let condition = Precondition::LastMembershipLogId { last_membership_log_id: joint.id };
-        self.timers.wake().await;
+        self.timers.wake().await.map_err(|error| error.to_string())?;
         self.raft.change_membership_if(change, false, [condition]).await.map(drop).map_err(|error| error.to_string())
     }
 
     pub(crate) async fn add_learners(&self, nodes: &BTreeSet<NodeId>) -> Result<(), String> {
         let nodes: BTreeMap<u64, ()> = nodes.iter().map(|node| (node.0, ())).collect();
-        self.timers.wake().await;
+        self.timers.wake().await.map_err(|error| error.to_string())?;
         let added = self.raft.change_membership(ChangeMembers::AddNodes(nodes), true).await;
         added.map(drop).map_err(|error| error.to_string())
     }
 
     pub(crate) async fn remove_learners(&self, nodes: &BTreeSet<NodeId>) -> Result<(), String> {
         let nodes: BTreeSet<u64> = nodes.iter().map(|node| node.0).collect();
-        self.timers.wake().await;
+        self.timers.wake().await.map_err(|error| error.to_string())?;
         let removed = self.raft.change_membership(ChangeMembers::RemoveNodes(nodes), false).await;
         removed.map(drop).map_err(|error| error.to_string())
     }

@@ -4,6 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::{Config, SnapshotPolicy};
+use openraft_rt_tokio::TokioRuntime;
+
+/// How long openraft waits for a heartbeat, a vote or a transfer. A disk counts as hung well before that.
+const REQUEST_TIMEOUT_MS: u64 = 60_000;
 
 /// Raft's timings in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,6 +30,24 @@ impl Timings {
     /// How long a restarted member waits before it participates: it may have granted a lease before the restart.
     pub fn silence(&self) -> Duration {
         Duration::from_millis(self.election_max_ms)
+    }
+
+    /// The timeout of a request whose response needs no disk.
+    pub fn response_timeout(&self) -> Duration {
+        2 * self.silence()
+    }
+
+    pub(super) fn heartbeat(&self) -> Duration {
+        Duration::from_millis(self.heartbeat_ms)
+    }
+
+    pub(super) fn draw_election_timeout(&self) -> Duration {
+        let range = Config {
+            election_timeout_min: self.election_min_ms,
+            election_timeout_max: self.election_max_ms,
+            ..Config::default()
+        };
+        Duration::from_millis(range.new_rand_election_timeout::<TokioRuntime>())
     }
 }
 
@@ -51,10 +73,13 @@ impl Default for Guards {
 pub fn raft_config(timings: &Timings, guards: &Guards) -> Arc<Config> {
     let config = Config {
         cluster_name: "holdfast".to_owned(),
-        heartbeat_interval: timings.heartbeat_ms,
-        election_timeout_min: timings.election_min_ms,
-        election_timeout_max: timings.election_max_ms,
-        enable_pre_vote: Some(true),
+        // `timers.rs` keeps the time, so these three only limit requests and a lease that outlasts ours.
+        enable_tick: false,
+        heartbeat_interval: REQUEST_TIMEOUT_MS,
+        election_timeout_min: REQUEST_TIMEOUT_MS + timings.election_min_ms,
+        election_timeout_max: REQUEST_TIMEOUT_MS + timings.election_max_ms,
+        // A full queue of applies would block the core, and with it the heartbeats. An item is only a range of the log.
+        state_machine_channel_size: Some(1 << 16),
         enable_leader_restore: Some(!guards.elect_after_restart),
         max_payload_entries: 1024,
         snapshot_policy: SnapshotPolicy::Never,

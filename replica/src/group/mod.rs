@@ -2,8 +2,10 @@
 
 mod barrier;
 mod config;
+mod follow;
 mod format;
 mod former;
+mod liveness;
 mod propose;
 mod quiescence;
 pub(crate) mod quorum;
@@ -13,6 +15,7 @@ mod round;
 mod time;
 mod timers;
 mod transfer;
+mod vote;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -30,7 +33,6 @@ use holdfast_wire::transport::Client;
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::RaftError;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -50,12 +52,14 @@ use crate::raft::machine::{Machine, OnEffects, Raft};
 use crate::raft::message::{RoundQuery, RoundResponse};
 use crate::raft::network::GroupNetwork;
 use crate::raft::read_ahead::ReadAhead;
-use crate::raft::types::{Types, position};
+use crate::raft::types::{ballot, position};
 
 use barrier::BarrierGate;
 pub(crate) use barrier::{Holders, ProposalPermit};
 pub use config::{Guards, Timings, raft_config};
+use follow::SyncedPrefix;
 pub use former::FormerGroup;
+pub(crate) use quiescence::REVIEW_INTERVAL;
 use read_index::ReadIndex;
 pub use round::ReadRounds;
 use timers::RaftTimers;
@@ -88,8 +92,7 @@ pub struct RaftGroup {
     past: Option<FormerGroup>,
     /// When the last request from a leader arrived.
     heard: Mutex<Instant>,
-    /// The highest term in which a leader has sent this process an `AppendEntries` request.
-    reached_in: Mutex<Option<u64>>,
+    synced: Mutex<SyncedPrefix>,
     /// The leadership in which this process has last proposed a resumption, and the time of that proposal.
     resumed: tokio::sync::Mutex<Option<(crate::raft::types::LeaderId, u64)>>,
     format: Arc<Format>,
@@ -133,6 +136,8 @@ pub struct GroupParts<'a> {
     pub index: Index,
     /// The RPC client for calls to the other members.
     pub client: Client,
+    /// A client with connections of its own, on which heartbeats do not queue behind entries.
+    pub heartbeat_client: Client,
     /// The addresses of the other members.
     pub peers: Peers,
     /// Batches read confirmation requests to other nodes; shared by all groups.
@@ -173,6 +178,7 @@ impl RaftGroup {
             log,
             index,
             client,
+            heartbeat_client,
             peers,
             rounds,
             clock,
@@ -209,25 +215,34 @@ impl RaftGroup {
             index_syncs.clone(),
             apply_times,
         );
-        let network = GroupNetwork { group: id, client, peers, commits: commits.clone(), shown };
+        let network = GroupNetwork {
+            group: id,
+            own,
+            client,
+            heartbeat_client,
+            response_timeout: timings.response_timeout(),
+            peers,
+            commits: commits.clone(),
+            shown,
+        };
         let store = LogStore::new(group_log.clone(), commits.clone(), format.clone(), log_reads);
         if let Some(past) = &past
             && group_log.ballot().is_none_or(|own| (own.term, own.node) < (past.ballot.term, past.ballot.node))
         {
             group_log.save_ballot(past.ballot).await.map_err(|error| error.to_string())?;
         }
+        let synced = Mutex::new(SyncedPrefix::recover(&group_log));
         let mut config = raft_config(&timings, &guards);
-        let own_config = Arc::make_mut(&mut config);
-        own_config.enable_elect = past.is_none();
         if newborn {
             // A new shard has had no other leader, and this process cannot have granted a lease for it before a
             // restart.
-            own_config.enable_leader_restore = Some(true);
+            Arc::make_mut(&mut config).enable_leader_restore = Some(true);
         }
         let raft = Raft::new(own.0, config, network, store, machine)
             .await
             .map_err(|error| format!("failed to start group {id}: {error}"))?;
-        let timers = Arc::new(RaftTimers::new(raft.clone(), timings));
+        let timers = Arc::new(RaftTimers::new(raft.clone(), log.clone(), group_log.clone(), timings));
+        timers.allow_campaigns(past.is_none());
         let read_index = ReadIndex::new(
             own,
             raft.clone(),
@@ -253,7 +268,7 @@ impl RaftGroup {
             commits,
             past,
             heard: Mutex::new(Instant::now()),
-            reached_in: Mutex::default(),
+            synced,
             resumed: tokio::sync::Mutex::default(),
             format,
             clock,
@@ -282,25 +297,11 @@ impl RaftGroup {
         &self.raft
     }
 
-    /// Handles an `AppendEntries` request from a leader.
-    pub(crate) async fn append(
-        &self,
-        request: AppendEntriesRequest<Types>,
-    ) -> Result<AppendEntriesResponse<Types>, RaftError<Types>> {
-        *self.heard.lock() = Instant::now();
-        self.commits.leader_committed(request.leader_commit.map_or(0, |committed| committed.index));
-        let term = Some(request.vote.leader_id.term);
-        let response = self.raft.append_entries(request).await?;
-        let mut reached_in = self.reached_in.lock();
-        *reached_in = term.max(*reached_in);
-        Ok(response)
-    }
-
     /// Whether this member leads, or the leader of its term has reached this process. [`leader`](Self::leader) does not
     /// show that, because it survives a restart.
     pub(crate) fn is_reached(&self) -> bool {
         let term = self.raft.server_metrics().borrow_watched().vote.leader_id.term;
-        self.leads() || *self.reached_in.lock() == Some(term)
+        self.leads() || self.timers.is_reached_in(term)
     }
 
     /// Whether this member may vote for a candidate whose log ends at `last`. A member that has rejoined has lost the
@@ -317,7 +318,7 @@ impl RaftGroup {
             sleep(POLL_INTERVAL).await;
         }
         self.log.flushed().await?;
-        self.raft.runtime_config().elect(true);
+        self.timers.allow_campaigns(true);
         Ok(())
     }
 
@@ -349,14 +350,14 @@ impl RaftGroup {
 
     /// Whether this member is the leader, as far as it knows.
     pub fn leads(&self) -> bool {
-        let metrics = self.raft.server_metrics();
-        let metrics = metrics.borrow_watched();
-        metrics.state == ServerState::Leader
+        self.timers.leads()
     }
 
     /// The current leader, as far as this member knows.
     pub fn leader(&self) -> Option<NodeId> {
-        self.raft.server_metrics().borrow_watched().current_leader.map(NodeId)
+        let metrics = self.raft.server_metrics();
+        let metrics = metrics.borrow_watched();
+        self.timers.successor(ballot(&metrics.vote)).or(metrics.current_leader.map(NodeId))
     }
 
     /// A log index such that everything acknowledged before this call is at or below it.

@@ -63,7 +63,7 @@ impl RaftGroup {
         deadline: Instant,
     ) -> Result<Proposed, CallError> {
         self.admit_format(&command, deadline).await?;
-        self.timers.wake().await;
+        self.timers.wake().await?;
         self.prepare_timestamp(&command, deadline).await?;
         let (resumed_in, now_ms) = self.propose_resumption(&command).await?;
         let early = match (command.write(), request, ack) {
@@ -151,7 +151,7 @@ impl RaftGroup {
         command: Command,
         deadline: Instant,
     ) -> Result<Proposed, CallError> {
-        self.timers.wake().await;
+        self.timers.wake().await?;
         self.prepare_timestamp(&command, deadline).await?;
         let envelope = Envelope { request, now_ms: self.timestamp(&command)?, command };
         let (responder, completed) = ProgressResponder::complete_only();

@@ -109,6 +109,8 @@ pub struct LogStats {
     pub entries: u64,
     /// The duration of a write and its fdatasync in microseconds, as a moving average over about 16 batches.
     pub sync_micros: u64,
+    /// The duration of the last sync alone.
+    pub last_sync_micros: u64,
     /// A histogram of these durations.
     pub took: HistogramCounts,
     /// The number of segments, including spares.
@@ -335,6 +337,12 @@ impl Log {
         stats.segments += segments.len() as u64;
         stats.retained_bytes += segments.values().map(|held| held.segment.len).sum::<u64>();
         stats
+    }
+
+    /// How long a sync has taken recently. It rises at once, and falls gradually.
+    pub fn sync_time(&self) -> Duration {
+        let stats = self.shared().stats.lock();
+        Duration::from_micros(stats.sync_micros.max(stats.last_sync_micros))
     }
 
     /// Whether `bytes` of further entries fit without using the space that is reserved for votes, deletes and

@@ -1,7 +1,7 @@
 //! Implements openraft's log storage on the node's write-ahead log. It makes no decisions of its own.
 //!
 //! `append` returns once the entries are readable, and the log writer reports them as flushed after the fdatasync.
-//! `save_vote` and `truncate_after` are durable when they return; `purge` and `save_committed` are queued in order with
+//! A new vote and a truncation are durable on return; `purge` and `save_committed` are queued in order with
 //! other writes. Reads from disk run on a lane, so that they never block a task.
 
 use std::fmt::Debug;
@@ -10,6 +10,8 @@ use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures::FutureExt;
+use holdfast_wire::planted::PlantedBug;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
 
@@ -18,6 +20,7 @@ use super::types::{self, LogId, RaftLogEntry, Types, Vote};
 use crate::file::Lane;
 use crate::format::Format;
 use crate::log::GroupLog;
+use crate::position::Ballot;
 
 /// The maximum payload of one batch of entries for a follower, in bytes.
 const READ_BYTES: usize = 4 << 20;
@@ -105,8 +108,17 @@ impl RaftLogStorage<Types> for LogStore {
         self.clone()
     }
 
+    /// openraft's core does nothing else during this call, so a new leader would be silent for a sync. The mark that a
+    /// durable vote has won promises nothing new, and is therefore only queued, ahead of the winner's entries.
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
-        self.log.save_ballot(types::ballot(vote)).await
+        let ballot = types::ballot(vote);
+        let is_promised = self.log.ballot() == Some(Ballot { committed: false, ..ballot });
+
+        let saved = self.log.save_ballot(ballot);
+        if ballot.committed && (is_promised || PlantedBug::LeaderUnsynced.is_planted()) {
+            return saved.now_or_never().unwrap_or(Ok(()));
+        }
+        saved.await
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {

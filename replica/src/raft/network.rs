@@ -13,8 +13,10 @@ use futures::{Stream, StreamExt};
 use holdfast_wire::error::CallError;
 use holdfast_wire::frame::Framer;
 use holdfast_wire::id::{GroupId, NodeId};
+use holdfast_wire::planted::PlantedBug;
+use holdfast_wire::pressure::PROGRESS_TIMEOUT;
 use holdfast_wire::service::Body;
-use holdfast_wire::transport::{Client, PeerTarget, decode, encode};
+use holdfast_wire::transport::{Client, PeerTarget, SHARED_MAX, decode, encode};
 use openraft::alias::SnapshotOf;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
@@ -25,23 +27,27 @@ use openraft::raft::{
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep};
 
 use super::commit_tracker::CommitTracker;
 use super::machine::SnapshotData;
 use super::message::{
-    APPEND, Append, Appended, LeadershipTransfer, SNAPSHOT, SnapshotHead, TRANSFER, VOTE, VoteQuery, VoteReply,
+    APPEND, Append, Appended, LeadershipTransfer, ROUND, RoundRequest, RoundResponse, SNAPSHOT, SnapshotHead, TRANSFER,
+    VOTE, VoteQuery, VoteReply,
 };
 use super::piggyback::piggyback;
 use super::types::{self, Types, Vote};
 use crate::peers::Peers;
 
-/// Timeout for appending entries, which may wait for the follower's disk. openraft's own timeout is the heartbeat
-/// interval, which is too short for 4 MiB and a sync.
-const ENTRIES_TIMEOUT: Duration = Duration::from_millis(2500);
-/// A snapshot transfer is aborted if the receiver accepts no chunk for this long. Nothing is replicated to the receiver
-/// in the meantime.
-const SNAPSHOT_PROGRESS: Duration = Duration::from_secs(10);
+/// The lowest rate for which the timeout of an append allows, in bytes per second.
+const ENTRIES_RATE_MIN: u64 = 32 << 10;
+/// How often a member is probed during a long transfer, whose own connection cannot tell slow from dead.
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+/// A snapshot transfer is aborted if the receiver accepts no chunk for this long, which allows for a flush of its index
+/// on a slow disk. Nothing is replicated to the receiver in the meantime.
+const SNAPSHOT_PROGRESS: Duration = Duration::from_secs(60);
+/// The same limit after a probe has failed.
+const SNAPSHOT_DOUBT: Duration = Duration::from_secs(8);
 /// How long the receiver has to install a snapshot after all chunks are sent.
 const SNAPSHOT_INSTALL: Duration = Duration::from_secs(300);
 /// Overall timeout of a snapshot transfer. Stalls are detected earlier, by the progress timeout.
@@ -51,8 +57,13 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 #[derive(Clone)]
 pub struct GroupNetwork {
     pub group: GroupId,
+    pub own: NodeId,
     /// Shared by all groups.
     pub client: Client,
+    /// Carries the appends without entries.
+    pub heartbeat_client: Client,
+    /// The timeout of requests whose responses need no disk.
+    pub response_timeout: Duration,
     /// The addresses of the nodes.
     pub peers: Peers,
     /// Records the commit indexes that are sent to followers.
@@ -88,14 +99,19 @@ impl TransferDeadline {
         *self.0.lock() = Instant::now() + SNAPSHOT_INSTALL;
     }
 
-    /// Resolves once the transfer has made no progress for too long.
-    async fn stalled(&self) {
+    /// Resolves once the transfer over `link` has made no progress for too long.
+    async fn stalled(&self, link: &MemberLink) {
         loop {
-            let due = *self.0.lock();
-            if due <= Instant::now() {
+            let is_reachable = link.probe_later().await;
+
+            let now = Instant::now();
+            let mut due = self.0.lock();
+            if *due <= now {
                 return;
             }
-            sleep_until(due).await;
+            if !is_reachable {
+                *due = (now + SNAPSHOT_DOUBT).min(*due);
+            }
         }
     }
 }
@@ -122,6 +138,36 @@ impl MemberLink {
         let (head, _) = self.network.client.ask(&self.target()?, path, encode(head), payload, within).await?;
         decode(&head)
     }
+
+    /// Sends a small request that does not queue behind entries.
+    async fn ask_ahead<Q: Serialize, A: DeserializeOwned>(&self, path: &'static str, head: &Q) -> Result<A, CallError> {
+        self.network.heartbeat_client.question(&self.target()?, path, head, self.network.response_timeout).await
+    }
+
+    /// Waits for [`PROBE_INTERVAL`], and returns whether the member's process responds.
+    async fn probe_later(&self) -> bool {
+        sleep(PROBE_INTERVAL).await;
+        let probe = RoundRequest { from: self.network.own, questions: Vec::new() };
+        self.ask_ahead::<_, Vec<RoundResponse>>(ROUND, &probe).await.is_ok()
+    }
+
+    /// Waits for a slow link or disk, because sending the entries again would only add to its queue.
+    async fn send_entries(&self, head: &Append, payload: Bytes) -> Result<Appended, CallError> {
+        let len = payload.len();
+        let within = PROGRESS_TIMEOUT + Duration::from_secs(len as u64 / ENTRIES_RATE_MIN);
+        let appended = self.ask(APPEND, head, payload, within);
+        // The shared connection notices by itself that a peer is gone. The other half is room for the head.
+        if len <= SHARED_MAX / 2 {
+            return appended.await;
+        }
+
+        let unreachable = Box::pin(async { while self.probe_later().await {} });
+        tokio::select! {
+            biased;
+            appended = appended => appended,
+            () = unreachable => Err(CallError::Unknown { reason: format!("node {} stopped responding", self.to) }),
+        }
+    }
 }
 
 /// openraft backs off from an unreachable member, and retries all other errors immediately.
@@ -140,15 +186,18 @@ impl RaftNetworkV2<Types> for MemberLink {
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<Types>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
-        let within = if request.entries.is_empty() { option.soft_ttl() } else { ENTRIES_TIMEOUT };
         let (head, payload) = Append::new(self.network.group, &request);
         if let Some(committed) = &head.committed {
             self.network.commits.announce(committed.index);
         }
-        let answer: Appended = self.ask(APPEND, &head, payload, within).await.map_err(rpc_error)?;
-        Ok(answer.into())
+        let appended = if head.entries.is_empty() {
+            self.ask_ahead(APPEND, &head).await
+        } else {
+            self.send_entries(&head, payload).await
+        };
+        appended.map(Into::into).map_err(rpc_error)
     }
 
     fn stream_append<'s, S>(
@@ -169,17 +218,19 @@ impl RaftNetworkV2<Types> for MemberLink {
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
         let head = VoteQuery::new(self.network.group, false, &request);
-        let answer: VoteReply = self.ask(VOTE, &head, Bytes::new(), option.hard_ttl()).await.map_err(rpc_error)?;
+        let within = if PlantedBug::VoteTimesOut.is_planted() { Duration::from_millis(300) } else { option.hard_ttl() };
+        let answer: VoteReply = self.ask(VOTE, &head, Bytes::new(), within).await.map_err(rpc_error)?;
         Ok(answer.into())
     }
 
     async fn pre_vote(
         &mut self,
         request: VoteRequest<Types>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
         let head = VoteQuery::new(self.network.group, true, &request);
-        let answer: VoteReply = self.ask(VOTE, &head, Bytes::new(), option.hard_ttl()).await.map_err(rpc_error)?;
+        let answer: VoteReply =
+            self.ask(VOTE, &head, Bytes::new(), self.network.response_timeout).await.map_err(rpc_error)?;
         Ok(answer.into())
     }
 
@@ -249,7 +300,7 @@ impl RaftNetworkV2<Types> for MemberLink {
         };
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
-            () = progress.stalled() => {
+            () = progress.stalled(self) => {
                 let error = CallError::Unknown { reason: "the snapshot transfer stalled".to_owned() };
                 Err(StreamingError::Network(NetworkError::new(&error)))
             }

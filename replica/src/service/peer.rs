@@ -51,7 +51,7 @@ use crate::member::marks::MARKS;
 use crate::plan::change::{NEXT_NODE_ID, PLACE};
 use crate::raft::message::{
     APPEND, Append, Appended, LeadershipTransfer, ROUND, RoundRequest, RoundResponse, SNAPSHOT, TRANSFER, VOTE,
-    VoteQuery, VoteReply,
+    VoteQuery,
 };
 
 /// The maximum size of a batch of entries, in bytes.
@@ -312,29 +312,13 @@ async fn round(handler: Arc<Handler>, head: Bytes) -> PeerResult {
 async fn vote(handler: Arc<Handler>, head: Bytes) -> PeerResult {
     let ask: VoteQuery = decode(&head)?;
     let group = handler.member.running().get_soon(ask.group).await?;
-    if !group.may_vote_for(ask.last) {
-        let reason = "this node has rejoined the group, and the candidate's log ends before the point where it left";
-        return Err(CallError::Unavailable { reason: reason.to_owned() });
-    }
-    if !ask.transfer && group.timers().refuses_candidate() {
-        return Err(CallError::Unavailable { reason: "the group is quiescent and its leader is alive".to_owned() });
-    }
-    let answer = match ask.pre {
-        true => group.raft().pre_vote(ask.request()).await,
-        false => group.raft().vote(ask.request()).await,
-    };
-    Ok((encode(&VoteReply::from(answer.map_err(CallError::unavailable)?)), Body::empty()))
+    Ok((encode(&group.vote(ask).await?), Body::empty()))
 }
 
 async fn transfer(handler: Arc<Handler>, head: Bytes) -> PeerResult {
     let ask: LeadershipTransfer = decode(&head)?;
     let group = handler.member.group(ask.group)?;
-    if !group.leads() {
-        // If the transfer fails, the followers have to elect a leader.
-        group.timers().reset();
-    }
-    let answer = group.raft().handle_transfer_leader(ask.request()).await.map_err(CallError::unavailable)?;
-    answer.map_err(CallError::unavailable)?;
+    group.handle_transfer(&ask).await?;
     Ok((encode(&()), Body::empty()))
 }
 

@@ -1,12 +1,11 @@
 //! Receives a snapshot. Its rows are staged in the engine next to the active ones, and replace them atomically once all
 //! have arrived.
 
-use std::time::Duration;
-
 use bytes::{Buf, BytesMut};
 use futures::StreamExt;
 use holdfast_wire::error::CallError;
 use holdfast_wire::frame::Unframer;
+use holdfast_wire::pressure::PROGRESS_TIMEOUT;
 use holdfast_wire::service::Body;
 use openraft::storage::Snapshot;
 use tokio::time::timeout;
@@ -18,8 +17,6 @@ use crate::raft::machine::SnapshotData;
 use crate::raft::message::SnapshotHead;
 use crate::raft::types::{self, MemberSets, Types};
 
-/// The transfer is aborted if the sender sends nothing for this long.
-const PROGRESS: Duration = Duration::from_secs(5);
 /// The maximum size of a chunk of rows, in bytes.
 const CHUNK_MAX: usize = 64 << 20;
 
@@ -34,7 +31,7 @@ pub async fn receive(handler: &Handler, head: SnapshotHead, payload: Body) -> Re
     let mut bytes = Unframer::new(payload.stream);
     let mut buffer = BytesMut::new();
     loop {
-        match timeout(PROGRESS, bytes.next()).await {
+        match timeout(PROGRESS_TIMEOUT, bytes.next()).await {
             Ok(Some(chunk)) => buffer.extend_from_slice(&chunk?),
             Ok(None) => break,
             Err(_) => return Err(CallError::Aborted),
@@ -65,5 +62,10 @@ pub async fn receive(handler: &Handler, head: SnapshotHead, payload: Body) -> Re
     let installed = group.raft().install_full_snapshot(types::vote(head.ballot), snapshot).await;
     let answer = installed.map_err(|error| unavailable(&error))?;
     tracing::info!(group = %head.group, upto = head.applied.index, "installed a snapshot");
-    Ok(types::ballot(&answer.vote))
+
+    let newest = types::ballot(&answer.vote);
+    if newest == head.ballot {
+        group.note_synced(head.ballot, Some(head.applied));
+    }
+    Ok(newest)
 }

@@ -7,11 +7,10 @@ use holdfast_cluster::worker::{Activity, Next, Worker};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::group::REVIEW_INTERVAL;
 use crate::member::Member;
 use crate::member::marks::PeerMarks;
 
-/// The interval at which groups are quiesced and resumed. It adds to the failover time of a quiescent group.
-const QUIESCENCE_INTERVAL: Duration = Duration::from_millis(200);
 /// Marks are collected whenever a peer is lost, and at least this often.
 const MARKS_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -87,7 +86,7 @@ impl Worker for TimerReview {
     const NAME: &'static str = "quiescence";
 
     fn interval(&self) -> Option<Duration> {
-        Some(QUIESCENCE_INTERVAL)
+        Some(REVIEW_INTERVAL)
     }
 
     async fn work(&mut self, _: &Activity) -> Next {

@@ -345,6 +345,7 @@ impl LogWriter {
         stats.syncs += 1;
         stats.bytes_written += len;
         stats.took.record(took);
+        stats.last_sync_micros = micros;
         stats.sync_micros = if stats.syncs == 1 { micros } else { (15 * stats.sync_micros + micros) / 16 };
         Ok(())
     }

@@ -8,6 +8,7 @@ use holdfast_cluster::worker::{Activity, Next, Worker};
 use holdfast_wire::heartbeat::Layout;
 use holdfast_wire::histogram::Histogram;
 use holdfast_wire::id::GroupId;
+use holdfast_wire::transport::Client;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::sleep;
 
@@ -33,6 +34,7 @@ pub(super) struct GroupStarter {
     undelete: Duration,
     guards: Guards,
     rounds: ReadRounds,
+    heartbeat_client: Client,
     /// Reads the log for followers that are far behind.
     log_reads: Lane,
     /// Syncs an index before its log is purged.
@@ -84,8 +86,9 @@ impl GroupStarter {
                 member.id(),
                 member.client().clone(),
                 member.peers().clone(),
-                2 * timings.silence(),
+                timings.response_timeout(),
             ),
+            heartbeat_client: member.client().with_own_connections(),
             log_reads: files.lane("log-read"),
             index_syncs: files.lane("index-sync"),
             read_ahead_threads: Arc::new(Semaphore::new(NODE_THREADS)),
@@ -148,6 +151,7 @@ impl GroupStarter {
             read_ahead: Arc::new(ReadAhead::new(index.clone(), self.read_ahead_threads.clone())),
             index,
             client: member.client().clone(),
+            heartbeat_client: self.heartbeat_client.clone(),
             peers: member.peers().clone(),
             rounds: self.rounds.clone(),
             clock: member.clock(),
@@ -174,6 +178,8 @@ impl GroupStarter {
         hosted.spawn(&token, async move { health.fail(watched.failed().await) });
         let (health, watched) = (hosted.health.clone(), group.clone());
         hosted.spawn(&token, async move { watched.role_changes(|| health.notify_peers()).await });
+        let timed = group.clone();
+        hosted.spawn(&token, async move { timed.timers().run().await });
         if past.is_some() {
             hosted.spawn(&token, finish_rejoining(hosted.clone(), group.clone()));
         }

@@ -3,7 +3,7 @@
 //!
 //! The scenarios decide who is elected and when, so their outcome does not depend on the seed.
 
-use openraft::ReadPolicy;
+use openraft::LinearizerOption;
 
 use super::seeding::repeatable;
 use super::*;
@@ -19,7 +19,7 @@ async fn with_passive_followers(guards: Guards) -> (Cluster, usize, [usize; 2]) 
     let leader = cluster.leading(SHARD).await;
     let followers = [(leader + 1) % 3, (leader + 2) % 3];
     for follower in followers {
-        member(&cluster, follower).await.raft().runtime_config().elect(false);
+        member(&cluster, follower).await.timers().allow_campaigns(false);
     }
     (cluster, leader, followers)
 }
@@ -101,7 +101,8 @@ async fn is_stale_after_follower_restart(guards: Guards) -> bool {
     cluster.until("the restarted follower leads", || new_leader.leads()).await;
     let acknowledged = commit(&new_leader).await;
 
-    let lease_read = old_leader.raft().get_read_linearizer(ReadPolicy::LeaseRead).await;
+    let by_lease = LinearizerOption::new(Some(old_leader.timers().lease()), false).with_wait_timeout(Duration::ZERO);
+    let lease_read = old_leader.raft().get_read_linearizer(by_lease).await;
     lease_read.is_ok_and(|linearizer| linearizer.read_log_id().index() < acknowledged)
 }
 

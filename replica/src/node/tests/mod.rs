@@ -43,6 +43,7 @@ mod salvaging;
 mod scale;
 mod scrubbing;
 mod seeding;
+mod slow_syncs;
 mod splitting;
 mod uploads;
 mod volumes;

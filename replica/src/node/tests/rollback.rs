@@ -81,8 +81,8 @@ async fn a_forgotten_vote_is_enough_to_be_refused() {
     cluster.kill(0);
     cluster.net.cut(&name(1), &name(2));
     // Without a majority no entry is committed from here on.
-    cluster.host(1).groups().iter().for_each(|group| group.raft().runtime_config().elect(false));
-    cluster.host(2).groups().iter().for_each(|group| group.raft().runtime_config().elect(false));
+    cluster.host(1).groups().iter().for_each(|group| group.timers().allow_campaigns(false));
+    cluster.host(2).groups().iter().for_each(|group| group.timers().allow_campaigns(false));
     sleep(Duration::from_secs(2)).await;
     let root = cluster.host(2).group(GroupId::ROOT).unwrap();
     let ballot = Ballot { term: 50, node: holdfast_wire::id::NodeId(1), committed: false };
@@ -142,7 +142,7 @@ async fn a_restored_leader_that_wins_the_same_term_again_is_noticed() {
         for at in [voter, 2] {
             cluster.until("the shard runs", || cluster.group(at).is_some()).await;
         }
-        cluster.group(voter).unwrap().raft().runtime_config().elect(false);
+        cluster.group(voter).unwrap().timers().allow_campaigns(false);
         assert_eq!(cluster.leading(SHARD).await, 2);
         cluster.group(2).unwrap().status().term
     }

@@ -1,0 +1,79 @@
+//! Handles a leader's appends, and answers its heartbeats without waiting for the disk.
+//!
+//! openraft answers an empty append only after all earlier writes are synced. A success makes two claims: the follower
+//! knows no higher ballot, and it has synced the leader's log up to the preceding entry. The first needs no disk. The
+//! second is already proven if the follower has made it before.
+
+use futures::FutureExt;
+use holdfast_wire::planted::PlantedBug;
+use openraft::errors::RaftError;
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use tokio::task::unconstrained;
+use tokio::time::Instant;
+
+use super::RaftGroup;
+use crate::log::GroupLog;
+use crate::position::{Ballot, Position};
+use crate::raft::types::{Types, ballot, position};
+
+/// A leader's ballot and the end of its entries, both of which are on this member's disk.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct SyncedPrefix {
+    leader: Ballot,
+    last: Option<Position>,
+}
+
+impl SyncedPrefix {
+    /// What a log without pending writes proves.
+    pub fn recover(log: &GroupLog) -> Self {
+        let leader = log.ballot().unwrap_or_default();
+        Self { leader, last: log.state().last.filter(|last| (last.term, last.node) == leader.rank()) }
+    }
+
+    fn covers(&self, leader: Ballot, previous: Position) -> bool {
+        let is_same_leader = leader.rank() == self.leader.rank() || PlantedBug::HeartbeatOtherLeader.is_planted();
+        is_same_leader && (Some(previous) <= self.last || PlantedBug::HeartbeatUnsynced.is_planted())
+    }
+}
+
+impl RaftGroup {
+    /// Handles an `AppendEntries` request from a leader.
+    pub(crate) async fn append(
+        &self,
+        request: AppendEntriesRequest<Types>,
+    ) -> Result<AppendEntriesResponse<Types>, RaftError<Types>> {
+        *self.heard.lock() = Instant::now();
+        self.commits.leader_committed(request.leader_commit.map_or(0, |committed| committed.index));
+
+        let leader = ballot(&request.vote);
+        let is_current = self.log.ballot().is_none_or(|newest| leader.rank() >= newest.rank());
+        if is_current {
+            self.timers.hear_leader(leader);
+        }
+
+        let previous = request.prev_log_id.as_ref().map(position);
+        let needs_no_sync = (request.entries.is_empty() || PlantedBug::EntriesAsHeartbeat.is_planted())
+            && (is_current || PlantedBug::HeartbeatDeposed.is_planted())
+            && previous.is_none_or(|previous| self.synced.lock().covers(leader, previous));
+        if needs_no_sync && !PlantedBug::HeartbeatWaits.is_planted() {
+            // One poll queues the ballot and the commit index. If the queue is full, the next heartbeat repeats them.
+            let response = unconstrained(self.raft.append_entries(request)).now_or_never();
+            return response.unwrap_or(Ok(AppendEntriesResponse::Success));
+        }
+
+        let last = request.entries.last().map(|entry| position(&entry.log_id)).or(previous);
+        let response = self.raft.append_entries(request).await?;
+        if matches!(response, AppendEntriesResponse::Success) {
+            self.note_synced(leader, last);
+        }
+        Ok(response)
+    }
+
+    /// Records that openraft has acknowledged the log of `leader` up to `last`.
+    pub(crate) fn note_synced(&self, leader: Ballot, last: Option<Position>) {
+        let mut synced = self.synced.lock();
+        if (leader.rank(), last) > (synced.leader.rank(), synced.last) {
+            *synced = SyncedPrefix { leader, last };
+        }
+    }
+}
