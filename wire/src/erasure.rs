@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -13,12 +12,6 @@ use crate::id::{GroupId, NodeId};
 pub const VOTERS_MIN: usize = 3;
 /// The most voters with which a shard can be coded, and the number of seats.
 pub const VOTERS_MAX: usize = 7;
-
-/// How much longer a request about an uploaded blob may take if its fragments have to be replaced by copies: a second for
-/// every 8 MiB.
-pub fn restore_allowance(len: u64) -> Duration {
-    Duration::from_secs(len / (8 << 20))
-}
 
 /// A member's place in the code, from 0 to 6. It says which fragment of each blob the member keeps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

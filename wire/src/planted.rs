@@ -54,6 +54,8 @@ pub enum PlantedBug {
     RangeUnchecked,
     /// A repeated request is applied again.
     AppliedTwice,
+    /// An upload that waits for five seconds is sent again, and its files stay.
+    ResendsUploads,
     /// A shard serves reads of keys that were split off.
     MovedRead,
     /// A shard that was split serves a listing of its whole former range.
@@ -214,7 +216,7 @@ pub enum PlantedBug {
 
 impl PlantedBug {
     /// Every bug, by its name.
-    pub const ALL: [(&'static str, Self); 103] = [
+    pub const ALL: [(&'static str, Self); 104] = [
         ("vote-unsynced", Self::VoteUnsynced),
         ("heartbeat-waits", Self::HeartbeatWaits),
         ("vote-times-out", Self::VoteTimesOut),
@@ -240,6 +242,7 @@ impl PlantedBug {
         ("collects-uploads", Self::CollectsUploads),
         ("range-unchecked", Self::RangeUnchecked),
         ("applied-twice", Self::AppliedTwice),
+        ("resends-uploads", Self::ResendsUploads),
         ("moved-read", Self::MovedRead),
         ("gap-listed", Self::GapListed),
         ("mirror-lags", Self::MirrorLags),

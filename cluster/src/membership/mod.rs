@@ -8,6 +8,7 @@
 mod holders;
 mod link;
 mod pressure;
+mod progress;
 mod shards;
 mod slow_voters;
 pub mod time;
@@ -36,6 +37,7 @@ use tokio_util::task::TaskTracker;
 use crate::identity_copy::IdentityCopy;
 
 pub use link::{Dial, NodeLink, OpenCall};
+pub use progress::BUSY_DELAY;
 pub use view::{
     ForeignHeartbeat, HeartbeatSource, KnownNode, LastHeartbeat, Leader, MembershipView, REPORT_AFTER, SUSPECT_AFTER,
 };

@@ -199,13 +199,6 @@ impl MembershipView {
         self.leaders.get(&group).copied()
     }
 
-    /// Whether `node` and a majority of the group's voters are alive, so that data sent to the node can be replicated.
-    pub fn can_keep(&self, group: GroupId, node: NodeId, now: Instant) -> bool {
-        let alive = |node: &NodeId| self.node(*node).is_some_and(|node| node.alive(now));
-        let voters = self.map().group(group).map_or(&[][..], |place| &place.voters);
-        alive(&node) && voters.iter().filter(|voter| alive(voter)).count() > voters.len() / 2
-    }
-
     /// The node of this process, if it votes in the group and its disk is not hung.
     pub fn local_voter(&self, group: GroupId) -> Option<NodeId> {
         let voters = &self.map().group(group)?.voters;

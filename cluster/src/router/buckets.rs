@@ -16,6 +16,7 @@ use tokio::time::Instant;
 use super::bucket_cache::CachedBucket;
 use super::core::{LatencyClass, RouterCore};
 use super::leader::LeaderRequest;
+use super::progress::RequestNeeds;
 use super::query::ReplicaQuery;
 use super::{RouteError, Router, metrics};
 
@@ -97,7 +98,8 @@ impl RouterCore {
 
     fn to_root_leader(&self) -> LeaderRequest<'static> {
         let attempt = ALL_SHARDS_TIMEOUT.max(self.options.attempt);
-        LeaderRequest { group: &has_map, attempt, deadline: self.deadline(), quorum_wait: None }
+        let needs = RequestNeeds { may_overrun: true, ..RequestNeeds::default() };
+        LeaderRequest { group: &has_map, attempt, deadline: self.deadline(), needs }
     }
 
     pub(super) async fn lead_root(&self, root: RootRequest) -> Result<Response, RouteError> {

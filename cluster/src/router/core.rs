@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::bucket_cache::BucketCache;
+use super::discard::Discards;
 use super::metrics::{RetryCause, RouterMetrics};
 use super::scatter::PlanCache;
 use super::{RouteError, RouterOptions};
@@ -48,6 +49,7 @@ pub(super) struct RouterCore {
     pub buckets: BucketCache,
     pub plans: PlanCache,
     pub gate: DiskGate,
+    pub discards: Discards,
     pub budget: Mutex<HedgeBudget>,
     paces: [AtomicU32; 4],
     /// A counter whose mixed values are random enough for choosing replicas, without a system call for each.
@@ -72,6 +74,7 @@ impl RouterCore {
             buckets,
             plans: PlanCache::default(),
             gate: DiskGate::default(),
+            discards: Discards::default(),
             budget,
             paces,
             dice,

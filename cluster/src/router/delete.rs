@@ -38,7 +38,7 @@ impl RouterCore {
                 // The outcome identifies its keys only if the batch goes to the shard for which it was formed.
                 let shard = batch.shard;
                 let target = move |_: &MembershipView| Some(shard);
-                async move { self.commit(&target, modes.ack, (request, &write, None), deadline).await }
+                async move { self.commit(&target, bucket, modes.ack, (request, &write, None), deadline).await }
             });
             let responses = join_all(sent).await;
 

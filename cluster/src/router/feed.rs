@@ -16,6 +16,7 @@ use tokio::time::Instant;
 use super::Router;
 use super::bucket_pages::reads_pages;
 use super::leader::LeaderRequest;
+use super::progress::RequestNeeds;
 use super::retry::BACKOFF;
 use crate::membership::{MembershipView, NodeLink};
 
@@ -62,7 +63,7 @@ impl Router {
                     answer => answer.map(Ok),
                 }
             };
-            let lead = LeaderRequest { group: &group, attempt, deadline, quorum_wait: None };
+            let lead = LeaderRequest { group: &group, attempt, deadline, needs: RequestNeeds::default() };
             match self.core.follow_leader(lead, call).await?.response {
                 Ok(response) => return Ok(response),
                 Err(split) => self.core.membership.learn(split),

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use super::Router;
 use super::leader::LeaderRequest;
+use super::progress::RequestNeeds;
 use super::retry::{BACKOFF, RetryAction, after_leader};
 use crate::membership::{MembershipView, NodeLink};
 
@@ -33,7 +34,7 @@ impl Router {
     where
         F: Future<Output = Result<T, CallError>>,
     {
-        let lead = LeaderRequest { group: &|_| Some(group), attempt, deadline, quorum_wait: None };
+        let lead = LeaderRequest { group: &|_| Some(group), attempt, deadline, needs: RequestNeeds::default() };
         Ok(self.core.follow_leader(lead, |link, _, within| call(link, within)).await?.response)
     }
 

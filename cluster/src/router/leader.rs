@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_fragments::progress::POLL_INTERVAL;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::request::{Request, Response};
@@ -13,13 +14,14 @@ use tokio::time::Instant;
 use super::RouteError;
 use super::core::RouterCore;
 use super::metrics::{self, RetryCause};
+use super::progress::{RequestNeeds, RequestProgress};
 use super::retry::{BACKOFF, RetryAction, after_leader};
 use crate::membership::{Leader, MembershipView, NodeLink};
 
 /// No further attempt is made with less time than this left.
 pub(super) const ATTEMPT_MIN: Duration = Duration::from_millis(20);
 /// For how long an attempt that may have been applied is repeated. A group remembers a request for at least a minute, and
-/// might apply it twice after that. The commit of a long upload has a later deadline.
+/// might apply it twice after that.
 const REPEAT_PERIOD: Duration = Duration::from_secs(50);
 
 /// One logical request to a leader.
@@ -29,8 +31,7 @@ pub(super) struct LeaderRequest<'a> {
     /// The timeout of one attempt. A dead leader that has not been replaced yet must not use up the whole deadline.
     pub attempt: Duration,
     pub deadline: Instant,
-    /// The request ends before its deadline once the group has had no live leader and majority for this long.
-    pub quorum_wait: Option<Duration>,
+    pub needs: RequestNeeds,
 }
 
 /// Why no attempt succeeded.
@@ -95,8 +96,8 @@ impl RouterCore {
         let mut last: Option<CallError> = None;
         // The group in which an attempt may have been applied.
         let mut perhaps_in: Option<GroupId> = None;
-        let mut latest = lead.deadline;
-        let mut quorum_seen = Instant::now();
+        let mut repeat_until: Option<Instant> = None;
+        let mut progress = RequestProgress::new(lead.needs, lead.deadline, Instant::now());
         loop {
             let view = self.view();
             // Only the group that may have applied the request knows its outcome, whatever the map says by now.
@@ -105,27 +106,28 @@ impl RouterCore {
             let asked = hint.take().or(known.map(|leader| leader.node));
             let link = asked.and_then(|node| view.link(node));
             let began = Instant::now();
-            let deadline = lead.quorum_wait.map_or(latest, |wait| {
-                if group.zip(known).is_some_and(|(group, leader)| view.can_keep(group, leader.node, began)) {
-                    quorum_seen = began;
-                }
-                latest.min(quorum_seen + wait)
-            });
+            if let Some(group) = group {
+                progress.observe(&view, group, began);
+            }
+            let deadline = repeat_until.into_iter().fold(progress.deadline(), Instant::min);
             let left = deadline.saturating_duration_since(began);
             if left < ATTEMPT_MIN {
                 return Err(LeaderCallError { perhaps: perhaps_in.is_some(), last });
             }
             let (Some(group), Some(link)) = (group, link) else {
-                self.leader_appears(lead.group, &mut backoff, deadline).await;
+                self.leader_appears(lead.group, &mut backoff, deadline.min(began + POLL_INTERVAL)).await;
                 continue;
             };
-            let within = lead.attempt.min(left);
+            let within = progress.attempt(lead.attempt).min(left);
             let asked = Leader { node: link.node, term: known.map_or(0, |leader| leader.term) };
             let answer = tokio::select! {
                 biased;
                 answer = call(link.clone(), group, within) => answer,
                 () = self.superseded(group, asked) => {
                     Err(CallError::Unknown { reason: "the leader was replaced before it responded".to_owned() })
+                }
+                () = progress.interrupted(self, group), if within > lead.attempt => {
+                    Err(CallError::Unknown { reason: "too few voters are alive".to_owned() })
                 }
             };
             let error = match answer {
@@ -140,7 +142,7 @@ impl RouterCore {
                 }
                 RetryAction::Perhaps => {
                     perhaps_in = Some(group);
-                    latest = latest.min(began + REPEAT_PERIOD);
+                    repeat_until.get_or_insert(began + REPEAT_PERIOD);
                 }
                 RetryAction::Again(Some(node)) if node != asked.node => {
                     // Follow the first hint immediately, but back off when two nodes redirect to each other.
@@ -151,10 +153,13 @@ impl RouterCore {
                     }
                     hint = Some(node);
                 }
+                RetryAction::Again(_) if began.elapsed() > within / 2 => {
+                    Box::pin(progress.query_fallback(self, group)).await;
+                }
                 RetryAction::Again(_) => {}
             }
             last = Some(error);
-            let until = deadline.min(latest).min(Instant::now() + backoff.next_jittered(self.next_random()));
+            let until = deadline.min(Instant::now() + backoff.next_jittered(self.next_random()));
             self.pause(until, |view| {
                 view.leader(group).is_some_and(|leader| leader.term > asked.term && leader.node != asked.node)
             })

@@ -13,6 +13,7 @@ mod buckets;
 mod core;
 mod delete;
 mod deletion;
+mod discard;
 mod feed;
 mod format;
 mod gather;
@@ -26,6 +27,7 @@ mod merge;
 mod metrics;
 mod migration;
 mod node_list;
+mod progress;
 mod query;
 mod read;
 mod replication;
@@ -135,7 +137,7 @@ pub struct FetchedObject {
 /// The router's timeouts and counters.
 #[derive(Clone)]
 pub struct RouterOptions {
-    /// The total timeout of a request, including retries.
+    /// The total timeout of a request, including retries. Writes get more time while their disks are busy.
     pub deadline: Duration,
     /// The timeout of one attempt.
     pub attempt: Duration,

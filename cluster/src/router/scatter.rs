@@ -10,9 +10,9 @@ use bytes::Bytes;
 use futures::stream::BoxStream;
 use holdfast_fragments::direct::{DirectPlan, FALL_BACK, Fallback, PLAN, PlanRequest, is_codable};
 use holdfast_fragments::fanout::{Fanout, FanoutFollower, FollowerRole, UploadForm, UploadSource};
+use holdfast_fragments::progress::NO_LIMIT;
 use holdfast_wire::error::CallError;
 use holdfast_wire::format::GATEWAY_FRAGMENTS_FORMAT;
-use holdfast_wire::heartbeat::STALLED_US;
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use holdfast_wire::service::Body;
 use holdfast_wire::transport::{decode, encode};
@@ -20,13 +20,10 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
 use super::core::RouterCore;
-use crate::membership::MembershipView;
 
 /// How long a shard's plan is used before its leader is asked again.
 const PLAN_TTL: Duration = Duration::from_secs(1);
 const PLAN_TIMEOUT: Duration = Duration::from_secs(1);
-/// The caller detects stalls, and the gateway a silent client.
-const NO_LIMIT: Duration = Duration::from_secs(24 * 3600);
 
 /// The last plan of each shard, and when it arrived. `None` stands for copies.
 #[derive(Default)]
@@ -55,13 +52,6 @@ pub(super) struct ScatterRoute {
     voters: Vec<FanoutFollower>,
 }
 
-impl ScatterRoute {
-    /// Whether a majority of the voters is alive.
-    pub fn can_keep(&self, view: &MembershipView, now: Instant) -> bool {
-        self.voters.iter().any(|voter| view.can_keep(self.group, voter.node, now))
-    }
-}
-
 impl RouterCore {
     /// Returns `None` if an upload of `len` bytes is to be relayed by a voter.
     pub async fn scatter_route(&self, group: GroupId, len: u64) -> Option<ScatterRoute> {
@@ -74,10 +64,11 @@ impl RouterCore {
         };
 
         let view = self.view();
+        let now = Instant::now();
         let voter = |node: &NodeId| {
-            let stalls = u64::from(view.alive(*node, Instant::now())?.load.sync_us) >= STALLED_US;
+            view.alive(*node, now).filter(|_| !view.is_slow_writer(*node, now))?;
             let service = view.link(*node)?.service().clone();
-            Some(FanoutFollower { node: *node, service, role: FollowerRole { stalls, ..FollowerRole::VOTER } })
+            Some(FanoutFollower { node: *node, service, role: FollowerRole::VOTER })
         };
         let voters = plan.seats.keys().map(voter).collect::<Option<_>>()?;
         Some(ScatterRoute { group, len, plan, voters })
@@ -104,26 +95,22 @@ impl RouterCore {
     ) -> Result<Vec<NodeId>, CallError> {
         let ScatterRoute { group, len, .. } = *route;
         let voters = route.plan.voters();
-        let is_suspect = |node: NodeId| self.view().is_suspect(node, &voters, Instant::now());
+        let health = |node: NodeId| self.view().follower_health(group, node, Instant::now());
         let fanout = Fanout {
             group,
             id: blob,
             form: UploadForm::Fragments { len, k: route.plan.k, seats: route.plan.seats.values().copied().collect() },
             followers: &route.voters,
             majority: voters.len() / 2 + 1,
-            is_suspect: &is_suspect,
+            health: &health,
         };
         let source = UploadSource { body, silence: NO_LIMIT, created_ms: self.seams.clock.unix_millis() };
         let outcome = fanout.send(source, None).await.map_err(|failure| failure.error)?;
         let Some(reason) = outcome.left_out else { return Ok(outcome.holders) };
 
         self.plans.forget(group);
-        let fallback = Fallback { group, blob, len, voters: voters.clone(), holders: outcome.holders, reason };
-        let restored = self.fall_back(route, &fallback).await;
-        if restored.is_err() {
-            fanout.discard().await;
-        }
-        restored
+        let fallback = Fallback { group, blob, len, voters, holders: outcome.holders, reason };
+        self.fall_back(route, &fallback).await
     }
 
     /// Has one holder restore copies on a majority. That is the leader if possible, because it makes the next plans.

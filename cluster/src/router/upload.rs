@@ -2,7 +2,8 @@
 //! hop. Otherwise the voters get their [fragments](super::scatter) from this process, or else the leader gets the body.
 //!
 //! The first mebibyte is buffered until later bytes are consumed. Until then, and always for a body no longer than
-//! that, a failed upload is retried from the beginning. The rest of the body is streamed without buffering.
+//! that, a failed upload is retried from the beginning. The rest of the body is streamed without buffering. An
+//! upload that is merely slow is never sent again: only the [rule of progress](progress) makes it fail.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -13,10 +14,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt};
+use holdfast_fragments::progress::{self, NO_LIMIT, POLL_INTERVAL};
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::erasure::restore_allowance;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId, NodeId, ObjectKey};
+use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::request::{Request, Response, TrailingField};
 use holdfast_wire::service::Body;
 use parking_lot::Mutex;
@@ -27,30 +29,17 @@ use super::metrics::{self, RetryCause};
 use super::retry::{BACKOFF, RetryAction, after_leader};
 use super::write::point_of;
 use super::{RouteError, Router};
+use crate::membership::MembershipView;
 
 /// The number of bytes buffered for a retry. Nothing is sent until a body exceeds them or ends.
 pub const REPLAY_BYTES: usize = 1 << 20;
-/// A replica has failed if it accepts no data for this long, or does not respond this long after the last byte.
-const STALL_TIMEOUT: Duration = Duration::from_secs(5);
-/// Replaces [`STALL_TIMEOUT`] for a body that cannot be resent, while the replica and a majority are alive: their disks
-/// may be busy, and resending everything would make that worse. The replica drops slow voters before this expires.
-const BUSY_STALL_TIMEOUT: Duration = Duration::from_secs(20);
-/// Replaces [`STALL_TIMEOUT`] once the request's deadline has passed.
-const LATE_STALL_TIMEOUT: Duration = Duration::from_secs(1);
-/// How often to check for a stall.
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// An upload has no overall timeout; stall detection takes its place.
-const NO_LIMIT: Duration = Duration::from_secs(24 * 3600);
 const DROP_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// The minimum time left for the write that commits an upload, however long the upload took.
-const COMMIT_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
 /// A blob that a majority has on disk.
 #[derive(Clone, Copy, Debug)]
 pub struct UploadedBlob {
     pub id: BlobId,
-    /// The deadline for the write that references the blob.
+    /// The deadline for the write that references the blob, unless the disks are busy.
     pub name_by: Instant,
 }
 
@@ -69,37 +58,38 @@ struct ReplayBuffer {
     broken: bool,
     /// When the replica last received data.
     moved: Instant,
-    /// Whether the replica of this attempt has accepted any data.
-    taken: bool,
+    /// Whether the replica of this attempt has accepted all data. No node has a finished file before that.
+    is_sent: bool,
     /// Whether the upload is waiting for the client.
     on_client: bool,
-    /// When the last byte came in.
-    ended: Option<Instant>,
-    /// The extra time for the response, and for the commit, in case the voters must replace fragments by copies.
-    allowance: Duration,
 }
 
-impl ReplayBuffer {
-    /// Whether the replica has made no progress for too long although data was available. `late` means that the request
-    /// is past its deadline, in which case only a body that cannot be resent gets more time. Such a body gets longer
-    /// still while the nodes that must store it are alive (`at_work`).
-    fn stalled(&self, attempt: Duration, late: bool, at_work: bool) -> bool {
-        let limit = match (self.consumed, self.taken) {
-            (true, _) if at_work && self.ended.is_some() => BUSY_STALL_TIMEOUT + self.allowance,
-            (true, _) if at_work => BUSY_STALL_TIMEOUT,
-            (true, _) => STALL_TIMEOUT,
-            _ if late => LATE_STALL_TIMEOUT,
-            (_, true) => STALL_TIMEOUT,
-            (_, false) => attempt,
-        };
-        !self.on_client && self.moved.elapsed() >= limit
+/// Deletes the files of an attempt that fails or is abandoned.
+struct UnreportedBlob<'a> {
+    core: &'a RouterCore,
+    body: &'a ReplayableBody,
+    group: GroupId,
+    /// `None` once the caller gets the ID, because an entry may reference the blob from then on.
+    id: Option<BlobId>,
+}
+
+impl UnreportedBlob<'_> {
+    fn keep(mut self) {
+        self.id.take();
+    }
+}
+
+impl Drop for UnreportedBlob<'_> {
+    fn drop(&mut self) {
+        if let Some(id) = self.id.filter(|_| self.body.is_sent() && !PlantedBug::ResendsUploads.is_planted()) {
+            self.core.discards.start(&self.core.view(), self.group, id);
+        }
     }
 }
 
 impl ReplayableBody {
     /// Buffers the start of the body.
     async fn collect(body: Body) -> Result<Self, RouteError> {
-        let allowance = body.len.map_or(Duration::ZERO, restore_allowance);
         let mut body = body.stream;
         let mut start = Vec::new();
         let mut len = 0;
@@ -114,9 +104,8 @@ impl ReplayableBody {
             }
         }
         let moved = Instant::now();
-        let ended = rest.is_none().then_some(moved);
-        let (consumed, broken, taken, on_client) = (false, false, false, false);
-        let source = ReplayBuffer { start, rest, consumed, broken, moved, taken, on_client, ended, allowance };
+        let source =
+            ReplayBuffer { start, rest, consumed: false, broken: false, moved, is_sent: false, on_client: false };
         Ok(Self { shared: Arc::new(Mutex::new(source)) })
     }
 
@@ -124,7 +113,7 @@ impl ReplayableBody {
     fn send(&self) -> BodyAttempt {
         let mut source = self.shared.lock();
         source.moved = Instant::now();
-        source.taken = false;
+        source.is_sent = false;
         BodyAttempt { start: source.start.iter().cloned().collect(), shared: self.shared.clone() }
     }
 
@@ -136,11 +125,14 @@ impl ReplayableBody {
         self.shared.lock().broken
     }
 
-    /// The deadline for the write that references the blob, counted from the client's last byte.
-    fn commit_deadline(&self, patience: Duration) -> Instant {
-        let now = Instant::now();
+    fn is_sent(&self) -> bool {
+        self.shared.lock().is_sent
+    }
+
+    /// When the replica last accepted data. Waiting for the client counts as progress.
+    fn last_step(&self) -> Instant {
         let source = self.shared.lock();
-        (source.ended.unwrap_or(now) + patience).max(now + COMMIT_TIMEOUT_MIN) + source.allowance
+        if source.on_client { Instant::now() } else { source.moved }
     }
 
     /// Resolves when `condition` holds while the body can still be resent.
@@ -148,16 +140,6 @@ impl ReplayableBody {
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
             if self.again() && condition() {
-                return;
-            }
-        }
-    }
-
-    /// Resolves when the replica has stopped making progress on the upload.
-    async fn stalled(&self, attempt: Duration, deadline: Instant, at_work: impl Fn() -> bool) {
-        loop {
-            tokio::time::sleep(POLL_INTERVAL).await;
-            if self.shared.lock().stalled(attempt, Instant::now() >= deadline, at_work()) {
                 return;
             }
         }
@@ -176,7 +158,6 @@ impl Stream for BodyAttempt {
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let next = self.start.pop_front();
         let mut source = self.shared.lock();
-        source.taken = true;
         if next.is_some() || source.rest.is_none() {
             source.moved = Instant::now();
         }
@@ -184,7 +165,10 @@ impl Stream for BodyAttempt {
             return Poll::Ready(Some(Ok(chunk)));
         }
         let source = &mut *source;
-        let Some(rest) = &mut source.rest else { return Poll::Ready(None) };
+        let Some(rest) = &mut source.rest else {
+            source.is_sent = true;
+            return Poll::Ready(None);
+        };
         if !source.consumed {
             source.consumed = true;
             source.start = Vec::new();
@@ -197,7 +181,7 @@ impl Stream for BodyAttempt {
         match &polled {
             Poll::Ready(None) => {
                 source.rest = None;
-                source.ended = Some(Instant::now());
+                source.is_sent = true;
             }
             Poll::Ready(Some(Err(_))) => source.broken = true,
             _ => {}
@@ -212,7 +196,7 @@ impl RouterCore {
         let len = TrailingField(body.len);
         let kept = ReplayableBody::collect(body).await?;
         let point = point_of(bucket, key);
-        let deadline = self.deadline();
+        let began = Instant::now();
         let mut backoff = BACKOFF;
         let mut last: Option<CallError> = None;
         let mut hint = None;
@@ -221,7 +205,11 @@ impl RouterCore {
             let view = self.view();
             let group = view.shard_of(point);
             let known = group.and_then(|group| view.leader(group));
+            let timeout =
+                group.map_or(self.options.deadline, |group| view.with_queue_time(group, self.options.deadline));
+            let deadline = began + timeout;
             let beside = group.filter(|_| known.is_some() && last.is_none()).and_then(|group| view.local_voter(group));
+            let beside = beside.filter(|node| !view.is_slow_writer(*node, Instant::now()));
             let mut route = None;
             let is_remote = known.is_some() && beside.is_none() && Instant::now() < deadline;
             if let (Some(group), Some(len)) = (group, len.0)
@@ -234,7 +222,11 @@ impl RouterCore {
                     continue;
                 }
             }
-            let link = hint.take().or(beside).or(known.map(|leader| leader.node)).and_then(|node| view.link(node));
+            let receiver = hint.take().or(beside).or_else(|| {
+                let leader = known?.node;
+                Some(substitute(&view, group?, leader).unwrap_or(leader))
+            });
+            let link = receiver.and_then(|node| view.link(node));
             if Instant::now() >= deadline {
                 return Err(match last {
                     Some(error) => self.failed(&error),
@@ -248,6 +240,7 @@ impl RouterCore {
             // Every attempt uses a new id, so whatever an earlier attempt left behind stays unreferenced.
             let blob = BlobId(self.seams.random.next_u128());
             let body = Body::streamed(kept.send());
+            let unreported = UnreportedBlob { core: self, body: &kept, group, id: Some(blob) };
             let sending = async {
                 if let Some(route) = &route {
                     let holders = Box::pin(self.scatter(route, blob, body.stream)).await?;
@@ -256,24 +249,28 @@ impl RouterCore {
                 let request = Request::UploadBlob { group, blob, len };
                 self.call(link, request, body, NO_LIMIT).await.map(|(response, ..)| response)
             };
-            let at_work = || match &route {
-                Some(route) => route.can_keep(&self.view(), Instant::now()),
-                None => self.view().can_keep(group, link.node, Instant::now()),
+            let receiver = route.is_none().then_some(link.node);
+            let report =
+                || self.blob_progress(group, blob, len.0.filter(|_| kept.is_sent()).unwrap_or(0), kept.last_step());
+            let stalled = progress::stalled(|| kept.last_step(), || self.upload_delay(group, receiver), report);
+            let is_retry = last.is_some();
+            let is_futile = || {
+                receiver.is_some_and(|node| self.is_replaced(group, node))
+                    || is_retry && Instant::now() >= deadline && self.upload_delay(group, receiver).is_none()
+                    || PlantedBug::ResendsUploads.is_planted() && kept.last_step().elapsed().as_secs() >= 5
             };
-            let is_replaced = || route.is_none() && !link.local && self.is_silent_and_replaced(group, link.node);
             let answer = tokio::select! {
                 biased;
                 answer = sending => answer,
-                () = kept.resendable_when(is_replaced) => {
-                    Err(CallError::Unknown { reason: "the leader was replaced before it responded".to_owned() })
+                () = kept.resendable_when(is_futile) => {
+                    Err(CallError::Unknown { reason: "a needed node is down or slow".to_owned() })
                 }
-                () = kept.stalled(self.options.attempt, deadline, at_work) => {
-                    Err(CallError::Unknown { reason: "the upload stalled".to_owned() })
-                }
+                error = stalled => Err(error),
             };
             let error = match answer {
                 Ok(Response::Uploaded { .. }) => {
-                    return Ok(UploadedBlob { id: blob, name_by: kept.commit_deadline(self.options.deadline) });
+                    unreported.keep();
+                    return Ok(UploadedBlob { id: blob, name_by: self.deadline() });
                 }
                 Ok(other) => return Err(self.unexpected_response(&other)),
                 Err(_) if kept.broken() => return Err(RouteError::Aborted),
@@ -298,25 +295,49 @@ impl RouterCore {
         }
     }
 
-    /// A former leader that is still alive can finish its uploads, so a transfer of leadership repeats none.
-    fn is_silent_and_replaced(&self, group: GroupId, node: NodeId) -> bool {
+    /// The delay of an upload's disks. Returns `None` if its receiver, or a majority of the voters, is down.
+    fn upload_delay(&self, group: GroupId, receiver: Option<NodeId>) -> Option<Duration> {
         let view = self.view();
-        view.leader(group).is_some_and(|leader| leader.node != node) && view.alive(node, Instant::now()).is_none()
+        let now = Instant::now();
+        view.group_delay(group, now).filter(|_| receiver.is_none_or(|node| view.write_delay(node, now).is_some()))
+    }
+
+    /// Whether `node` is down or slow, and a better one leads. A former leader that is healthy can finish its uploads, so
+    /// a transfer of leadership repeats none.
+    fn is_replaced(&self, group: GroupId, node: NodeId) -> bool {
+        let view = self.view();
+        let now = Instant::now();
+        let Some(leader) = view.leader(group).map(|leader| leader.node).filter(|leader| *leader != node) else {
+            return false;
+        };
+        let is_silent = view.link(node).is_none_or(|link| !link.local) && view.alive(node, now).is_none();
+        is_silent || view.is_slow_writer(node, now) && !view.is_slow_writer(leader, now)
     }
 
     async fn drop_blob(&self, point: u64, blob: BlobId) {
         let view = self.view();
         let Some(group) = view.shard_of(point) else { return };
         let mut node = view.leader(group).map(|leader| leader.node);
+        let within = view.with_queue_time(group, DROP_TIMEOUT);
         for _ in 0..2 {
             let Some(link) = node.and_then(|node| view.link(node)) else { return };
-            match self.call(link, Request::DropBlob { group, blob }, Body::empty(), DROP_TIMEOUT).await {
+            match self.call(link, Request::DropBlob { group, blob }, Body::empty(), within).await {
                 Err(CallError::NotLeader { leader }) => node = leader,
                 Err(error) => return tracing::debug!(%error, %blob, "failed to drop a blob; leaving it to the GC"),
                 Ok(_) => return,
             }
         }
     }
+}
+
+/// The voter that receives uploads in place of a slow leader.
+fn substitute(view: &MembershipView, group: GroupId, leader: NodeId) -> Option<NodeId> {
+    let now = Instant::now();
+    if !view.is_slow_writer(leader, now) {
+        return None;
+    }
+    let is_fit = |voter: &NodeId| view.alive(*voter, now).is_some() && !view.is_slow_writer(*voter, now);
+    view.acting_voters(group).iter().copied().find(is_fit)
 }
 
 impl Router {

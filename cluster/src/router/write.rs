@@ -1,7 +1,6 @@
 //! Routes writes of one key to shard leaders.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use holdfast_wire::backoff::Backoff;
 use holdfast_wire::bucket::{AckMode, Bucket};
@@ -16,14 +15,13 @@ use tokio::time::Instant;
 use super::core::RouterCore;
 use super::leader::{ATTEMPT_MIN, LeaderRequest, LeaderResponse};
 use super::metrics::RetryCause;
+use super::progress::RequestNeeds;
 use super::retry::BACKOFF;
 use super::{RequestModes, RouteError, Router, WriteResult};
 use crate::membership::MembershipView;
 
 /// How often one write resolves its bucket again after a shard has rejected the bucket id.
 pub(super) const RESOLVE_MAX: u32 = 3;
-/// How long a write with a late deadline, such as the commit of a long upload, waits for a shard without a quorum.
-const QUORUM_WAIT: Duration = Duration::from_secs(30);
 
 /// The hash point that determines a key's shard.
 pub(super) fn point_of(bucket: &Bucket, key: &ObjectKey) -> u64 {
@@ -47,13 +45,14 @@ impl RouterCore {
     pub(super) async fn commit(
         &self,
         shard: &(dyn Fn(&MembershipView) -> Option<GroupId> + Send + Sync),
+        bucket: &Bucket,
         ack: Option<AckMode>,
         (mut request, write, pin): (RequestId, &Write, Option<&ObjectPin>),
         deadline: Instant,
     ) -> Result<RequestOutcome, RouteError> {
-        let quorum_wait = Some(QUORUM_WAIT.max(self.options.deadline));
+        let needs = RequestNeeds::of_write(write, ack.unwrap_or_else(|| bucket.ack()));
         loop {
-            let lead = LeaderRequest { group: shard, attempt: self.options.attempt, deadline, quorum_wait };
+            let lead = LeaderRequest { group: shard, attempt: self.options.attempt, deadline, needs };
             let build = move |group, deadline_ms| {
                 let (actor, pin) = (TrailingField(Actor::current()), TrailingField(pin.cloned().map(Box::new)));
                 Request::Write(WriteRequest { group, request, ack, deadline_ms, write: write.clone(), actor, pin })
@@ -110,7 +109,7 @@ impl RouterCore {
             let bucket = newer.as_deref().unwrap_or(bucket);
             let point = point_of(bucket, key);
             let shard = move |view: &MembershipView| view.shard_of(point);
-            let mut done = self.commit(&shard, modes.ack, (request, &write, pin), deadline).await?;
+            let mut done = self.commit(&shard, bucket, modes.ack, (request, &write, pin), deadline).await?;
             // A delete is rejected per key, even if it has only one.
             if matches!(&done.outcome, WriteOutcome::Deleted { keys, .. } if keys[..] == [Err(Refusal::WrongShard)]) {
                 done.outcome = WriteOutcome::Refused(Refusal::WrongShard);

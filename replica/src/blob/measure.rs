@@ -5,6 +5,7 @@
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
+use holdfast_fragments::fanout::FollowerHealth;
 use holdfast_wire::id::BlobId;
 use rustfs_erasure_codec::galois_8;
 use tokio::time::Instant;
@@ -54,7 +55,8 @@ async fn upload(
     let majority = followers.len().div_ceil(2) + 1;
     let form = fanout::UploadForm::Copies { len: None };
     let id = BlobId(id);
-    let upload = fanout::Fanout { group: GROUP, id, form, followers: &targets, majority, is_suspect: &|_| false };
+    let upload =
+        fanout::Fanout { group: GROUP, id, form, followers: &targets, majority, health: &|_| FollowerHealth::IDLE };
     let outcome = fanout::receive(&own.store, &upload, body).await.unwrap();
     assert!(outcome.holders.len() + 1 >= majority);
 }

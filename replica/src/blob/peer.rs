@@ -26,6 +26,7 @@ use super::writer::BlobWriter;
 /// A copy whose sender is silent for this long gives way to a repair. The sender may have been cut off by a partition,
 /// and finished the upload without this node.
 const PREEMPT_AFTER: Duration = Duration::from_secs(1);
+const CLAIM_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Handles [`WRITE`] by storing what the receiver of an upload sends. The blob is on disk before the response. Nothing
 /// is stored unless the last frame confirms the bytes, or the checksums that this node has computed of them.
@@ -49,6 +50,7 @@ async fn write_frames(
     payload: Body,
 ) -> Result<(Bytes, Body), CallError> {
     let mut chunks = Unframer::comparing_digest(payload.stream);
+    let progress = store.track(id);
     let contested = writer.contested();
     loop {
         let superseded = async {
@@ -60,8 +62,11 @@ async fn write_frames(
             next = timeout(store.0.options.silence, chunks.next()) => next.map_err(|_| CallError::Aborted)?,
             () = superseded => return Err(CallError::Aborted),
         };
-        let Some(chunk) = next else { break };
-        writer.write(chunk?).await?;
+        let Some(chunk) = next.transpose()? else { break };
+        if !chunk.is_empty() {
+            progress.advance();
+        }
+        writer.write(chunk).await?;
     }
     let blob = writer.complete()?;
     let matches = chunks.digest().is_none_or(|digest| digest == blob.digest());
@@ -105,6 +110,10 @@ pub async fn serve_read_from(file: StoredBlob, head: Bytes) -> Result<(Bytes, Bo
 /// Handles [`DROP`] by removing a blob whose upload failed.
 pub async fn serve_drop(store: &BlobStore, head: Bytes) -> Result<(Bytes, Body), CallError> {
     let DropHead { group, id } = decode(&head)?;
+    // A write that has reached the disk still gives the file its name.
+    while store.is_claimed(group, id) {
+        sleep(CLAIM_POLL_INTERVAL).await;
+    }
     store.delete(DeletionProof::never_proposed(group, id)).await?;
     Ok((Bytes::new(), Body::empty()))
 }

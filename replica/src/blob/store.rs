@@ -27,6 +27,7 @@ use super::error::{BlobError, Damage, write_error};
 use super::lanes::Lanes;
 use super::pair::DiskPair;
 use super::pins::BlobPins;
+use super::progress::BlobsInProgress;
 use super::queue::{DiskQueue, MOST_JOBS, QueuedLanes};
 use super::reader::InheritedLookup;
 use super::staged::{self, StagingPurpose};
@@ -110,6 +111,7 @@ pub(super) struct BlobStoreShared {
     pub unsynced: Mutex<BTreeSet<(GroupId, BlobId)>>,
     /// Blobs being written or replaced.
     pub claimed: Mutex<HashMap<(GroupId, BlobId), Arc<Notify>>>,
+    pub in_progress: Arc<BlobsInProgress>,
     /// Blobs whose local copy was found corrupt and has not been replaced since.
     pub damaged: Mutex<BTreeSet<(GroupId, BlobId)>>,
     pub damage: Notify,
@@ -323,6 +325,7 @@ impl BlobStoreShared {
             prepared: Mutex::default(),
             unsynced: Mutex::default(),
             claimed: Mutex::default(),
+            in_progress: Arc::default(),
             damaged: Mutex::default(),
             damage: Notify::new(),
             earlier_names: OnceCell::new(),

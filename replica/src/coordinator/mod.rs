@@ -24,10 +24,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_cluster::membership::NodeLink;
+use holdfast_cluster::membership::{BUSY_DELAY, NodeLink};
 use holdfast_wire::bucket::{AckMode, Bucket};
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BucketId, GroupId, RequestId};
+use holdfast_wire::pressure::PROGRESS_TIMEOUT;
 use holdfast_wire::replication::SiteRole;
 use holdfast_wire::request::{Response, TrailingField};
 use serde::{Deserialize, Serialize};
@@ -134,6 +135,14 @@ impl Coordinator {
     pub async fn lock_shards(&self) -> RwLockWriteGuard<'_, ()> {
         self.shards.write().await
     }
+}
+
+/// The deadline of an operation that begins now. On busy disks, its series of commits needs more than the `usual` time.
+pub fn deadline(member: &Member, usual: Duration) -> Instant {
+    let view = member.view();
+    let now = Instant::now();
+    let is_busy = view.group_delay(GroupId::ROOT, now).is_some_and(|delay| delay >= BUSY_DELAY);
+    now + if is_busy { view.with_queue_time(GroupId::ROOT, PROGRESS_TIMEOUT) } else { usual }
 }
 
 /// Proposes a command in the root group, which this node must lead.

@@ -24,6 +24,8 @@ pub const HOLDS_FORM: &str = "/blob/holds-form";
 pub const PULL: &str = "/blob/pull";
 
 const TIMEOUT: Duration = Duration::from_secs(2);
+/// Busy disks lengthen a count up to this time, which the pin of the first holder outlasts.
+const TIMEOUT_MAX: Duration = Duration::from_secs(10);
 /// If the first voters have not responded by then, the others are queried too.
 const HEDGE_AFTER: Duration = Duration::from_millis(20);
 /// How long to wait for the other wanted nodes once a majority has confirmed.
@@ -91,6 +93,11 @@ pub fn is_alive(custody: &Custody, node: NodeId) -> bool {
     node == custody.member.id() || custody.member.peer(node).is_some()
 }
 
+/// Whether `node` is alive, and not much slower than its peers.
+pub fn is_healthy(custody: &Custody, node: NodeId) -> bool {
+    is_alive(custody, node) && custody.member.view().slow_resource(node, Instant::now()).is_none()
+}
+
 /// The responses to a [`count`].
 pub struct HolderCount {
     /// The nodes that have the blob on disk, with their files.
@@ -110,7 +117,8 @@ pub async fn count(
     seated: bool,
     deadline: Instant,
 ) -> HolderCount {
-    let within = deadline.saturating_duration_since(Instant::now()).min(TIMEOUT);
+    let timeout = custody.member.view().with_queue_time(blob.group, TIMEOUT).min(TIMEOUT_MAX);
+    let within = deadline.saturating_duration_since(Instant::now()).min(timeout);
     let ask = |node: NodeId| async move {
         let held = match seated && custody.member.peer(node).is_none_or(|peer| peer.takes_fragments) {
             true => form_held_by(custody, node, blob, within).await,
@@ -122,7 +130,7 @@ pub async fn count(
         sets.iter().flatten().collect::<BTreeSet<_>>().into_iter().copied().map(NodeId).collect();
     // A fallback costs more than a wait, but it has to begin before the deadline.
     let patience = if seated && spare.iter().all(|voter| is_alive(custody, *voter)) { within / 2 } else { GRACE };
-    spare.sort_by_cached_key(|voter| (*voter != custody.member.id(), custody.member.peer(*voter).is_none()));
+    spare.sort_by_cached_key(|voter| (!is_healthy(custody, *voter), *voter != custody.member.id()));
     let mut awaited: BTreeSet<NodeId> = wanted.iter().copied().collect();
     let mut first = awaited.clone();
     first.extend(quorum::missing(sets, wanted, &spare).unwrap_or_default());

@@ -80,7 +80,7 @@ fn check_steady(group: &RaftGroup, voters: &[NodeId]) -> Result<(), CopyReason> 
     if group.index().planned().is_some() { Err(CopyReason::Splitting) } else { Ok(()) }
 }
 
-/// Checks that all `voters` are alive and upgraded, and that no disk is full or much slower than the others.
+/// Checks that all `voters` are alive and upgraded, and that none is full or slow. Even slow reads would delay the count.
 fn check_health(custody: &Custody, voters: &[NodeId]) -> Result<(), CopyReason> {
     let view = custody.member.view();
     let now = Instant::now();
@@ -89,7 +89,7 @@ fn check_health(custody: &Custody, voters: &[NodeId]) -> Result<(), CopyReason> 
         None => Err(CopyReason::VoterDown),
         Some(heartbeat) if !heartbeat.takes_fragments => Err(CopyReason::OldRelease),
         Some(heartbeat) if heartbeat.full => Err(CopyReason::DiskFull),
-        Some(_) if view.is_slow_voter(voter, voters, now) => Err(CopyReason::SlowDisk),
+        Some(_) if view.slow_resource(voter, now).is_some() => Err(CopyReason::SlowDisk),
         Some(_) => Ok(()),
     })
 }

@@ -4,26 +4,27 @@
 //! this, and it does no harm if a coded write of the blob is committed after all.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use futures::future::join_all;
-use holdfast_wire::erasure::restore_allowance;
+use futures::future::{join_all, ready};
+use holdfast_fragments::progress::{self, ProgressReport};
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use holdfast_wire::race::Race;
 use holdfast_wire::transport::{Client, PeerTarget};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use tokio::sync::Semaphore;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{Erasure, assemble};
 use crate::blob::peer::FetchError;
-use crate::blob::{BlobClaim, BlobError, BlobForm, BlobStore};
+use crate::blob::{BlobClaim, BlobError, BlobForm, BlobProgress, BlobStore};
 use crate::custody::fetch::{self, BlobQuery};
 use crate::custody::unreduced::UnreducedCopies;
 use crate::custody::{Custody, holders, share};
@@ -39,8 +40,6 @@ const PARALLEL: usize = 8;
 /// So many of them may be longer than [`LONG_LEN`] bytes, so that short blobs do not wait for minutes.
 const LONG_PARALLEL: usize = 6;
 const LONG_LEN: u64 = 64 << 20;
-/// A node gives up on a blob after this long and the allowance for its length, including the wait for its turn.
-const TIMEOUT: Duration = Duration::from_secs(120);
 /// How long a node waits for another writer of the blob, such as an upload that was dropped.
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(3);
 const CLAIM_INTERVAL: Duration = Duration::from_millis(50);
@@ -119,11 +118,12 @@ pub async fn copies(
     if is_full && !is_quorum(&sets, &restored) {
         return Err(CallError::NoSpace);
     }
-    if began.elapsed() < PIN_INTERVAL {
+    if began.elapsed() < PIN_INTERVAL || !is_quorum(&sets, &restored) {
         return Ok(restored);
     }
     // The pin of the first to finish may be about to expire.
-    let pinned = join_all(restored.iter().map(|node| holders::held_by(custody, *node, blob, PIN_TIMEOUT))).await;
+    let within = custody.member.view().with_queue_time(blob.group, PIN_TIMEOUT).min(PIN_INTERVAL);
+    let pinned = join_all(restored.iter().map(|node| holders::held_by(custody, *node, blob, within))).await;
     Ok(restored.into_iter().zip(pinned).filter(|(_, held)| *held == Some(len)).map(|(node, _)| node).collect())
 }
 
@@ -159,6 +159,7 @@ fn start(
         turns: restorations.turns.clone(),
         long_turns: restorations.long_turns.clone(),
         is_full: Arc::default(),
+        progress: custody.blobs.track(blob),
         group,
         blob,
         len,
@@ -188,6 +189,7 @@ struct Restoration {
     turns: Arc<Semaphore>,
     long_turns: Arc<Semaphore>,
     is_full: Arc<AtomicBool>,
+    progress: Arc<BlobProgress>,
     group: GroupId,
     blob: BlobId,
     len: u64,
@@ -204,14 +206,11 @@ impl Restoration {
         let written = tokio::select! {
             biased;
             () = pinned => Err("the blob is being deleted".to_owned()),
-            written = timeout(TIMEOUT + restore_allowance(self.len), self.write()) => match written {
-                Ok(written) => {
-                    let is_full = matches!(written, Err(FetchError::Store(BlobError::NoSpace)));
-                    self.is_full.store(is_full, Ordering::Release);
-                    written.map_err(|error| error.to_string())
-                }
-                Err(_) => Err("timed out".to_owned()),
-            },
+            written = self.write_in_turn() => {
+                let is_full = matches!(written, Err(FetchError::Store(BlobError::NoSpace)));
+                self.is_full.store(is_full, Ordering::Release);
+                written.map_err(|error| error.to_string())
+            }
         };
         match written {
             // An earlier attempt of the write was committed as coded, and repair may have looked at the file already.
@@ -221,17 +220,40 @@ impl Restoration {
         }
     }
 
+    async fn write_in_turn(&self) -> Result<(), FetchError> {
+        let _long_turn = if self.len > LONG_LEN { self.wait_for_turn(&self.long_turns).await } else { None };
+        let _turn = self.wait_for_turn(&self.turns).await;
+
+        let delay = || Some(self.member.upgrade()?.view().group_delay(self.group, Instant::now()).unwrap_or_default());
+        let stalled = progress::stalled(|| self.progress.advanced(), delay, || ready(ProgressReport::Unanswered));
+        tokio::select! {
+            biased;
+            written = self.write() => written,
+            error = stalled => Err(error.into()),
+        }
+    }
+
+    /// The wait counts as progress: turns are taken in order, and each of those ahead advances or ends.
+    async fn wait_for_turn<'a>(&self, turns: &'a Semaphore) -> Option<SemaphorePermit<'a>> {
+        let mut turn = pin!(turns.acquire());
+        loop {
+            if let Ok(turn) = timeout_at(Instant::now() + PIN_INTERVAL, &mut turn).await {
+                return turn.ok();
+            }
+            self.progress.advance();
+        }
+    }
+
     async fn write(&self) -> Result<(), FetchError> {
-        let _long_turn = if self.len > LONG_LEN { Some(self.long_turns.acquire().await) } else { None };
-        let _turn = self.turns.acquire().await;
         let claim = self.claim().await?;
         if matches!(self.store.open_blob(self.group, self.blob).await, Ok(Some(_))) {
             return Ok(());
         }
-        let content = assemble::content(&self.store, &self.client, &self.sources, self.group, self.blob).await?;
+        let mut content = assemble::content(&self.store, &self.client, &self.sources, self.group, self.blob).await?;
         if content.len != self.len {
             return Err(CallError::Malformed { reason: "the blob has an unexpected length".to_owned() }.into());
         }
+        content.bytes = self.progress.counting(content.bytes);
         claim.write(BlobForm::Copy, content).await.map_err(FetchError::of_write)
     }
 

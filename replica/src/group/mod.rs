@@ -15,6 +15,7 @@ mod round;
 mod time;
 mod timers;
 mod transfer;
+mod unanswered;
 mod vote;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -63,6 +64,7 @@ pub(crate) use quiescence::REVIEW_INTERVAL;
 use read_index::ReadIndex;
 pub use round::ReadRounds;
 use timers::RaftTimers;
+use unanswered::UnansweredProposals;
 
 /// How many entries `ack=leader` may run ahead of the commit index. Beyond that, it waits like `majority`.
 pub(crate) const LEAD_MAX: u64 = 10_000;
@@ -85,6 +87,7 @@ pub struct RaftGroup {
     log: GroupLog,
     applied: watch::Receiver<u64>,
     early: EarlyAcks,
+    unanswered: UnansweredProposals,
     gate: BarrierGate,
     read_index: ReadIndex,
     timers: Arc<RaftTimers>,
@@ -262,6 +265,7 @@ impl RaftGroup {
             log: group_log,
             applied,
             early,
+            unanswered: UnansweredProposals::default(),
             gate: BarrierGate::default(),
             read_index,
             timers,

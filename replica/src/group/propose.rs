@@ -49,7 +49,31 @@ impl RaftGroup {
         deadline: Instant,
     ) -> Result<Proposed, CallError> {
         self.read_ahead_of_cleanup(&command, deadline).await?;
+        if let Some(proposed) = self.join(request, ack, deadline).await? {
+            return Ok(proposed);
+        }
         self.propose_with(None, request, command, ack, deadline).await
+    }
+
+    /// Waits for the entry of an earlier attempt of `request`, whose caller has stopped waiting. Returns `None` if there
+    /// is no such entry, or if it had no effect.
+    pub(crate) async fn join(
+        &self,
+        request: Option<RequestId>,
+        ack: AckMode,
+        deadline: Instant,
+    ) -> Result<Option<Proposed>, CallError> {
+        let Some(pending) = request.and_then(|request| self.unanswered.take(request)) else { return Ok(None) };
+        let finished = timeout_at(deadline, pending).await;
+        if matches!(finished, Ok(Ok(Err(_)))) {
+            return Ok(None);
+        }
+
+        let proposed = self.finish(finished, AckMode::Majority)?;
+        if proposed.outcome == CommandOutcome::None {
+            return Ok(None);
+        }
+        self.acknowledge(proposed, ack, deadline).await.map(Some)
     }
 
     /// Like [`propose`](Self::propose). A command that references a new blob needs a `permit`. With [`AckMode::All`]
@@ -82,7 +106,7 @@ impl RaftGroup {
         drop(permit);
         submitted.map_err(|_| stopped())?;
 
-        let mut completed = std::pin::pin!(timeout_at(deadline, completed));
+        let mut completed = self.unanswered.watch(request, completed);
         if let Some(EarlyResponse { place, mut waiting, outcome }) = early {
             tokio::select! {
                 biased;
@@ -92,12 +116,18 @@ impl RaftGroup {
                     && self.takes_plain_writes(&place)
                     && !request.is_some_and(|request| request.is_of_client() && self.index.is_repeat(request, index))
                 {
+                    completed.answered();
                     return Ok(Proposed { outcome: outcome(Seq { group: self.id, index }), index, ack: AckMode::Leader });
                 },
-                finished = &mut completed => return self.finish(finished, AckMode::Majority),
+                finished = timeout_at(deadline, &mut completed) => return self.finish(finished, AckMode::Majority),
             }
         }
-        let proposed = self.finish(completed.await, AckMode::Majority)?;
+        let proposed = self.finish(timeout_at(deadline, completed).await, AckMode::Majority)?;
+        self.acknowledge(proposed, ack, deadline).await
+    }
+
+    /// Waits until a committed entry satisfies `ack`.
+    async fn acknowledge(&self, proposed: Proposed, ack: AckMode, deadline: Instant) -> Result<Proposed, CallError> {
         if ack == AckMode::All {
             self.wait_for_everybody(proposed.index, deadline).await?;
             return Ok(Proposed { ack: AckMode::All, ..proposed });

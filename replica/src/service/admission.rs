@@ -9,13 +9,14 @@ use holdfast_wire::erasure::{CodeWidth, Seat};
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, NodeId};
 use holdfast_wire::planted::PlantedBug;
+use holdfast_wire::pressure::PROGRESS_TIMEOUT;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::Handler;
 use crate::blob::BlobForm;
 use crate::custody::fetch::BlobQuery;
-use crate::custody::holders::{HolderCount, count, is_alive, next_voters, pull};
+use crate::custody::holders::{HolderCount, count, is_alive, is_healthy, next_voters, pull};
 use crate::erasure::direct::{self, DirectPlan};
 use crate::erasure::restore;
 use crate::group::quorum::is_quorum;
@@ -25,7 +26,8 @@ use crate::group::{Holders, ProposalPermit, RaftGroup};
 const ATTEMPTS: usize = 4;
 /// An upload that no write has referenced after this long is forgotten.
 const UPLOAD_RETENTION: Duration = Duration::from_secs(10);
-/// For how long a write is retried, instead of falling back to copies, after a live voter has not responded to its count.
+/// For how long a write is retried, instead of falling back to copies, after a healthy voter has not responded to its
+/// count. Busy disks add to it.
 const RECOUNT_PERIOD: Duration = Duration::from_secs(2);
 
 /// Uploads that this node has received as the leader, with their holders and length. They save the first count.
@@ -61,15 +63,15 @@ impl Recounts {
     fn update<T>(&self, blob: BlobQuery, change: impl FnOnce(&mut Recount) -> T) -> T {
         let now = Instant::now();
         let mut recounts = self.0.lock();
-        recounts.retain(|_, recount| recount.last.elapsed() < UPLOAD_RETENTION);
+        recounts.retain(|_, recount| recount.last.elapsed() < PROGRESS_TIMEOUT);
 
         let recount = recounts.entry(blob).or_insert(Recount { first: now, last: now, has_fallen_back: false });
         recount.last = now;
         change(recount)
     }
 
-    fn may_wait(&self, blob: BlobQuery) -> bool {
-        self.update(blob, |recount| !recount.has_fallen_back && recount.first.elapsed() < RECOUNT_PERIOD)
+    fn may_wait(&self, blob: BlobQuery, period: Duration) -> bool {
+        self.update(blob, |recount| !recount.has_fallen_back && recount.first.elapsed() < period)
     }
 
     /// Returns `false` if the blob has fallen back before.
@@ -162,7 +164,11 @@ pub async fn admit<'a>(
 
                 if !unserved.is_empty() && unserved.iter().all(|voter| !responded.contains(voter)) {
                     reason = CopyReason::Unconfirmed;
-                    if unserved.iter().all(|voter| is_alive(custody, *voter)) && handler.recounts.may_wait(blob) {
+                    let period =
+                        custody.member.view().with_queue_time(group.id(), RECOUNT_PERIOD).min(PROGRESS_TIMEOUT);
+                    if unserved.iter().all(|voter| is_healthy(custody, *voter))
+                        && handler.recounts.may_wait(blob, period)
+                    {
                         return Err(CallError::unavailable("a busy voter has not confirmed its fragment yet"));
                     }
                 }

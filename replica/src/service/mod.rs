@@ -1,6 +1,7 @@
 //! Handles the requests of gateways and of other nodes.
 
 mod admission;
+mod backstop;
 mod backup;
 mod census;
 mod feed;
@@ -35,7 +36,7 @@ use parking_lot::Mutex;
 pub use peer::handle as handle_peer;
 use tokio::time::Instant;
 
-use crate::coordinator::Coordinator;
+use crate::coordinator::{self, Coordinator};
 use crate::custody::{Custody, handover};
 use crate::erasure::Erasure;
 use crate::feed::Feeds;
@@ -133,7 +134,8 @@ async fn answer(handler: Arc<Handler>, request: Request, body: Body) -> ServiceR
         }
         Request::Root(request) | Request::AnonymousRoot(request) => {
             handler.divergence.check(GroupId::ROOT)?;
-            done(Box::pin(place::handle_root(&handler, request, Instant::now() + DEFAULT_TIMEOUT)).await?)
+            let deadline = coordinator::deadline(&handler.member, DEFAULT_TIMEOUT);
+            done(Box::pin(place::handle_root(&handler, request, deadline)).await?)
         }
         Request::Backup(request) => Box::pin(backup::backup(&handler, request, Instant::now() + DEFAULT_TIMEOUT)).await,
         Request::Handover(request) => {

@@ -1,12 +1,12 @@
 //! Handles the requests that nodes send to each other: Raft, blobs, the root leader's commands, and administration.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use holdfast_fragments::direct::{FALL_BACK, PLAN};
+use holdfast_fragments::progress::PROGRESS;
 use holdfast_wire::audit::{AUDIT_FIND, AUDIT_PUBLISH, AuditEntry};
 use holdfast_wire::backup::BLOB_LOSS;
 use holdfast_wire::balance::{BALANCE, FIGURES};
@@ -190,6 +190,9 @@ pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> 
         FALL_BACK => {
             async move { Ok((encode(&upload::serve_fallback(&handler, decode(&head)?).await?), Body::empty())) }.boxed()
         }
+        PROGRESS => {
+            async move { Ok((encode(&handler.custody.blobs.idle_time(decode(&head)?)), Body::empty())) }.boxed()
+        }
         PULL => {
             async move { Ok((encode(&fetch::pull(&handler.custody, decode(&head)?).await), Body::empty())) }.boxed()
         }
@@ -327,7 +330,8 @@ async fn shard(handler: Arc<Handler>, head: Bytes) -> PeerResult {
     let group = handler.member.group(ask.group)?;
     group.adopt_format(ask.format.0)?;
 
-    let deadline = Instant::now() + Duration::from_secs(2);
+    // The caller cancels the request when its own time is up.
+    let deadline = Instant::now() + super::TIMEOUT_MAX;
     let proposed = group.propose(None, ask.command, AckMode::Majority, deadline).await?;
     Ok((encode(&proposed.outcome), Body::empty()))
 }

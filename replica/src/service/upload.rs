@@ -6,9 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_fragments::direct::{CopyReason, Fallback, PlanRequest, is_codable};
-use holdfast_wire::erasure::restore_allowance;
+use holdfast_fragments::progress::NO_LIMIT;
 use holdfast_wire::error::CallError;
-use holdfast_wire::heartbeat::{Heartbeat, STALLED_US};
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::request::Response;
@@ -16,7 +15,7 @@ use holdfast_wire::service::Body;
 use holdfast_wire::transport::{RemoteReplica, encode};
 use tokio::time::Instant;
 
-use super::{Handler, admission};
+use super::{Handler, admission, backstop};
 use crate::blob::fanout::{self, Fanout, FanoutFollower, FanoutOutcome, FollowerRole, UploadForm};
 use crate::custody::fetch::BlobQuery;
 use crate::custody::{holders, proof};
@@ -24,14 +23,13 @@ use crate::erasure::direct::{self, DirectPlan};
 use crate::erasure::restore;
 use crate::group::{Holders, RaftGroup, quorum};
 use crate::task::members::keeps_up;
-use crate::task::slow_disk::SPEEDUP_MIN;
 
 /// The path that takes a [`BlobQuery`] and deletes that blob unless an entry references it.
 pub const RECLAIM: &str = "/blob/reclaim";
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long the voters may take to replace their fragments by copies, besides the allowance for the blob's length.
-const RESTORE_TIMEOUT: Duration = Duration::from_secs(10);
+/// After a longer upload the holders are counted again, because the pin of the first to finish may be about to expire.
+const RECOUNT_AFTER: Duration = Duration::from_secs(10);
 
 /// Receives a body and replicates it. Responds once every voter has its fragment on disk, or a majority has copies.
 /// `body.len` is the length that the gateway announced.
@@ -44,6 +42,7 @@ pub async fn upload(handler: &Handler, id: GroupId, blob: BlobId, body: Body) ->
         return Err(CallError::NotLeader { leader: Some(leader.node.id) });
     }
 
+    let began = Instant::now();
     let membership = group.membership().id;
     let sets = group.voter_sets();
     let followers = followers(handler, &group, &sets);
@@ -54,33 +53,30 @@ pub async fn upload(handler: &Handler, id: GroupId, blob: BlobId, body: Body) ->
     let own = handler.member.id();
     if !group.leads() {
         let leader = group.leader().filter(|leader| *leader != own);
-        let heartbeat = leader.and_then(|leader| handler.member.peer(leader));
-        // Fragments need this node's disk whichever node sends them.
-        let is_fit = heartbeat.is_some_and(|heartbeat| plan.is_ok() || !is_much_slower(handler, &heartbeat));
+        let is_slow = |node: NodeId| handler.member.view().is_slow_writer(node, began);
+        let is_fit =
+            leader.is_some_and(|leader| handler.member.peer(leader).is_some() && (!is_slow(own) || is_slow(leader)));
         if !(is_fit && sets.iter().any(|voters| voters.contains(&own.0)) && has_room(handler)) {
             return Err(CallError::NotLeader { leader });
         }
     }
+    backstop::check_upload(handler, id, plan.is_ok())?;
 
     let voters: Vec<NodeId> = plan.as_ref().map(DirectPlan::voters).unwrap_or_default();
-    let is_suspect = |node: NodeId| handler.member.view().is_suspect(node, &voters, Instant::now());
-    let fanout = Fanout {
-        group: id,
-        id: blob,
-        form,
-        followers: &followers,
-        majority: quorum::enough(&sets),
-        is_suspect: &is_suspect,
-    };
+    let health = |node: NodeId| handler.member.view().follower_health(id, node, Instant::now());
+    let fanout =
+        Fanout { group: id, id: blob, form, followers: &followers, majority: quorum::enough(&sets), health: &health };
     let store = &handler.custody.blobs;
-    let FanoutOutcome { holders, len, left_out } = fanout::receive(store, &fanout, body.stream).await?;
+    let progress = store.track(blob);
+    let FanoutOutcome { holders, len, left_out } =
+        fanout::receive(store, &fanout, progress.counting(body.stream)).await?;
     let mut nodes: Vec<NodeId> = std::iter::once(own).chain(holders).collect();
 
     let left_out = left_out.filter(|_| !PlantedBug::PutOnMajority.is_planted());
     match (&plan, left_out) {
         (Ok(_), None) => handler.erasure.outcomes.completed(id),
         (Ok(_), Some(reason)) => {
-            let fallback = Fallback { group: id, blob, len, voters: voters.clone(), holders: nodes, reason };
+            let fallback = Fallback { group: id, blob, len, voters, holders: nodes, reason };
             nodes = match fall_back(handler, fallback).await {
                 Ok(restored) => restored,
                 Err(error) => {
@@ -93,7 +89,7 @@ pub async fn upload(handler: &Handler, id: GroupId, blob: BlobId, body: Body) ->
         (Err(_), _) => {}
     }
 
-    if group.leads() {
+    if group.leads() && began.elapsed() < RECOUNT_AFTER {
         let query = BlobQuery { group: id, blob };
         let holders = Holders { nodes: nodes.clone(), membership, counted: Instant::now() };
         match plan.ok().filter(|_| left_out.is_none()) {
@@ -108,6 +104,7 @@ pub async fn upload(handler: &Handler, id: GroupId, blob: BlobId, body: Body) ->
 /// which counts the reason.
 pub fn plan(handler: &Handler, request: PlanRequest) -> Result<Option<DirectPlan>, CallError> {
     let group = handler.member.group(request.group)?;
+    backstop::check_upload(handler, request.group, true)?;
     Ok(direct::plan(&handler.erasure, &group, Some(request.len)).ok())
 }
 
@@ -129,7 +126,9 @@ async fn fall_back(handler: &Handler, fallback: Fallback) -> Result<Vec<NodeId>,
     }
     handler.erasure.outcomes.fell_back(group, reason, Instant::now());
 
-    let deadline = Instant::now() + RESTORE_TIMEOUT + restore_allowance(len);
+    let progress = handler.custody.blobs.track(blob);
+    progress.advance();
+    let deadline = Instant::now() + NO_LIMIT;
     let restored = restore::copies(&handler.erasure, BlobQuery { group, blob }, len, &holders, deadline).await?;
     if restored.len() > voters.len() / 2 {
         Ok(restored)
@@ -175,7 +174,6 @@ fn followers(handler: &Handler, group: &RaftGroup, sets: &[BTreeSet<u64>]) -> Ve
         votes: voters.contains(node),
         awaited: near && next.contains(node),
         needs_hash: !handler.member.peer(*node).is_some_and(|peer| peer.takes_unhashed),
-        stalls: handler.member.peer(*node).is_some_and(|peer| u64::from(peer.load.sync_us) >= STALLED_US),
     };
     let living = voters.iter().chain(learners).filter(|node| handler.member.peer(**node).is_some());
     let follower = |node: &NodeId| {
@@ -190,21 +188,17 @@ fn has_room(handler: &Handler) -> bool {
     handler.log.has_room(0).unwrap_or(false) && handler.custody.blobs.check_space().is_ok()
 }
 
-/// Whether this node's disk is slow and the leader's is not. If both are, a redirect would only add a network hop.
-fn is_much_slower(handler: &Handler, leader: &Heartbeat) -> bool {
-    u64::from(leader.load.sync_us) * SPEEDUP_MIN < handler.health.slow_sync_us()
-}
-
 /// Deletes a blob on this node and the other voters, unless an entry references it.
 pub async fn drop_blob(handler: &Handler, id: GroupId, blob: BlobId) -> Result<(), CallError> {
     let group = handler.member.group(id)?;
     drop_here(handler, id, blob).await?;
+    let within = handler.member.view().with_queue_time(id, REQUEST_TIMEOUT);
     let asks =
         group.status().voters.into_iter().filter(|voter| *voter != handler.member.id()).map(|voter| async move {
             let Some(target) = handler.member.peers().target(voter) else { return };
             let head = encode(&BlobQuery { group: id, blob });
             // A copy that is not deleted now is later collected as an orphan.
-            let _ = handler.member.client().ask(&target, RECLAIM, head, Bytes::new(), REQUEST_TIMEOUT).await;
+            let _ = handler.member.client().ask(&target, RECLAIM, head, Bytes::new(), within).await;
         });
     futures::future::join_all(asks).await;
     Ok(())
@@ -214,7 +208,7 @@ pub async fn drop_blob(handler: &Handler, id: GroupId, blob: BlobId) -> Result<(
 pub async fn drop_here(handler: &Handler, id: GroupId, blob: BlobId) -> Result<(), CallError> {
     let group = handler.member.group(id)?;
     // An entry that references it may be committed but not yet applied here.
-    group.confirm(Instant::now() + REQUEST_TIMEOUT).await?;
+    group.confirm(Instant::now() + handler.member.view().with_queue_time(id, REQUEST_TIMEOUT)).await?;
     if group.index().references(blob).map_err(CallError::unavailable)? > 0 {
         return Err(CallError::Malformed { reason: "an object references the blob".to_owned() });
     }

@@ -13,9 +13,9 @@ use holdfast_wire::replication::SiteRole;
 use holdfast_wire::request::{ObjectPin, Refusal, Response, TrailingField, Write, WriteOutcome, WriteRequest};
 use tokio::time::Instant;
 
-use super::Handler;
 use super::admission::{self, Admission};
 use super::repeat::{self, Attempt};
+use super::{Handler, backstop};
 use crate::coordinator::quota;
 use crate::custody::ack_all::{self, CommittedWrite, Destination};
 use crate::custody::share;
@@ -43,13 +43,18 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
     if PlantedBug::OneReplica.is_planted() {
         ack = AckMode::Leader;
     }
-    if id.is_of_client() {
+    while id.is_of_client() {
         match repeat::recognize(&group, id)? {
             Attempt::New(next) => id = next,
             Attempt::Repeat(outcome) => {
                 return Box::pin(answer_repeat(handler, &group, &bucket, (&write, outcome), ack, deadline)).await;
             }
         }
+        // A client's earlier attempt may have had another blob, so only the state that it leaves is used.
+        if group.join(Some(id), AckMode::Majority, deadline).await?.is_none() {
+            break;
+        }
+        handler.feeds.written(&group, bucket.id);
     }
     if let Some(reason) = handler.health.vanished_file() {
         return Err(CallError::Unavailable { reason });
@@ -173,9 +178,14 @@ async fn propose(
     deadline: Instant,
 ) -> Result<Committed, CallError> {
     let mut awaited = (ack == AckMode::All).then(|| Destination::of(&write)).flatten();
-    let (proposed, mut holders) = match new_blob(group, bucket, &write)? {
-        Some(blob) => Box::pin(propose_blob(handler, group, request, (write, actor), blob, ack, deadline)).await?,
-        None => {
+    let joined = group.join(request.filter(|request| !request.is_of_client()), ack, deadline).await?;
+    let (proposed, mut holders) = match (joined, new_blob(group, bucket, &write)?) {
+        (Some(proposed), _) => (proposed, Vec::new()),
+        (None, Some(blob)) => {
+            Box::pin(propose_blob(handler, group, request, (write, actor), blob, ack, deadline)).await?
+        }
+        (None, None) => {
+            backstop::check_write(handler, group.id(), &write)?;
             let command = match pin {
                 Some(pin) => Command::PinnedWrite(Box::new(PinnedWrite { write, actor, pin: *pin })),
                 None => command(write, actor),

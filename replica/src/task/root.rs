@@ -81,7 +81,8 @@ impl RootWorker {
     }
 
     async fn round(&mut self, root: &RaftGroup) -> Result<(), CallError> {
-        let (member, deadline) = (&self.coordinator.member, Instant::now() + TIMEOUT);
+        let member = &self.coordinator.member;
+        let deadline = crate::coordinator::deadline(member, TIMEOUT);
         root.confirm(deadline).await?;
         let applied = root.applied();
         if !self.state.bootstrapped {

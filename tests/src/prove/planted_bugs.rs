@@ -94,6 +94,9 @@ pub fn finder(fault: PlantedBug) -> Finder {
         PlantedBug::TermLostInSplit => {
             Finder::Test("index::tests::replication::term::both_halves_of_a_split_keep_the_role_of_the_site")
         }
+        PlantedBug::ResendsUploads => {
+            Finder::Test("node::tests::progress::uploads_to_busy_disks_are_stored_once_on_every_voter")
+        }
         PlantedBug::ReducedUnchecked => {
             Finder::Test("node::tests::erasure::decay::a_late_voter_keeps_the_only_intact_copy")
         }

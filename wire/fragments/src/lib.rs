@@ -4,6 +4,7 @@
 //! [`encode`] (from blocks to either file), [`peer`] (the requests to a blob's holders), [`assemble`] (reading a blob
 //! from whatever its holders have).
 //! [`fanout`] sends an upload to its holders, and [`direct`] describes the uploads that are sent as fragments.
+//! [`progress`] decides when an upload or a write has stalled.
 
 pub mod assemble;
 pub mod content;
@@ -17,6 +18,7 @@ mod form;
 pub mod format;
 pub mod fragment;
 pub mod peer;
+pub mod progress;
 mod sum;
 
 pub use error::{BlobError, Damage};

@@ -24,6 +24,8 @@ pub const CALL: &str = "/call";
 const SLACK: Duration = Duration::from_millis(500);
 /// The timeout for requests without their own deadline.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+/// Replaces it for a series of commits. Callers end such a request much earlier unless the disks are busy.
+const ALL_SHARDS_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A replica on another node.
 #[derive(Clone)]
@@ -50,8 +52,7 @@ impl Service for RemoteReplica {
                 Request::ListShards(list) => Duration::from_millis(list.deadline_ms.into()) + SLACK,
                 // Bounded by the progress of the body, which both sides watch.
                 Request::UploadBlob { .. } => Duration::from_secs(24 * 3600),
-                Request::Root(RootRequest::DeleteBucket { .. } | RootRequest::CreateBucket { .. })
-                | Request::AnonymousRoot(RootRequest::DeleteBucket { .. }) => CALL_TIMEOUT + SLACK,
+                Request::Root(root) | Request::AnonymousRoot(root) if reaches_all_shards(root) => ALL_SHARDS_TIMEOUT,
                 Request::Feed(feed) => feed.wait() + CALL_TIMEOUT,
                 Request::DropBlob { .. }
                 | Request::KeepBlobs { .. }
@@ -109,6 +110,18 @@ impl Service for RemoteReplica {
         .flatten_stream()
         .boxed()
     }
+}
+
+fn reaches_all_shards(request: &RootRequest) -> bool {
+    matches!(
+        request,
+        RootRequest::CreateBucket { .. }
+            | RootRequest::DeleteBucket { .. }
+            | RootRequest::ChangeBucket { .. }
+            | RootRequest::ReplaceDocument { .. }
+            | RootRequest::ConfirmBucket { .. }
+            | RootRequest::ShareQuota { .. }
+    )
 }
 
 /// Whether a request's body is [framed](crate::frame) on its way between processes.

@@ -7,6 +7,7 @@ mod identities;
 mod list;
 mod loopback;
 mod node_list;
+mod progress;
 mod read;
 mod upload;
 mod write;

@@ -447,20 +447,3 @@ async fn a_late_deadline_does_not_repeat_a_write_that_its_shard_may_have_forgott
         assert!(seconds.contains(&took.as_secs()), "{took:?}");
     }
 }
-
-#[tokio::test(start_paused = true)]
-async fn a_late_deadline_does_not_keep_a_write_waiting_for_a_lost_quorum() {
-    for (silent, seconds) in [(&[1][..], 29..33), (&[2, 3], 29..33), (&[2], 99..101)] {
-        let bench = bench(1).await;
-        bench.fleet.node(1).script(|_| unavailable());
-        silent.iter().for_each(|node| bench.fleet.node(*node).stop_heartbeats());
-
-        let deadline = Instant::now() + Duration::from_secs(100);
-        let key = key("k");
-        let write = put(&bench.bucket, "k");
-        let writing = bench.router.write_by(deadline, &bench.bucket, &key, RequestModes::default(), write);
-        let (written, took) = timed(writing).await;
-        assert!(matches!(written, Err(RouteError::SlowDown(_))), "{written:?}");
-        assert!(seconds.contains(&took.as_secs()), "silent: {silent:?}, {took:?}");
-    }
-}

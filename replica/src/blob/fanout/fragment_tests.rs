@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::StreamExt;
+use holdfast_fragments::fanout::FollowerPace;
 use holdfast_wire::erasure::{CodeWidth, FragmentKind, Seat};
 use holdfast_wire::error::CallError;
 
@@ -149,6 +150,7 @@ async fn every_voter_stores_its_fragment() {
 async fn a_majority_keeps_its_fragments_if_a_follower_fails_or_stalls() {
     for (stalls, len) in [(false, 1_000_000), (true, 200_000)] {
         let (mut three, data) = (ThreeNodes::new().await, bytes(len, 1));
+        three.paces[1] = if stalls { FollowerPace::Slow } else { FollowerPace::Normal };
         match stalls {
             true => three.followers[1].stalled.store(true, Ordering::Relaxed),
             false => three.kill(1).await,

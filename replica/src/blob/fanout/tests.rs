@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
+use holdfast_fragments::fanout::{FollowerHealth, FollowerPace};
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, NodeId};
 use holdfast_wire::transport::{Client, PeerTarget};
@@ -25,6 +26,7 @@ pub struct ThreeNodes {
     pub followers: [BlobTestNode; 2],
     /// The role of each follower.
     pub roles: [FollowerRole; 2],
+    pub paces: [FollowerPace; 2],
     client: Client,
     tasks: TaskTracker,
 }
@@ -33,7 +35,14 @@ impl ThreeNodes {
     pub async fn new() -> Self {
         let tasks = TaskTracker::new();
         let followers = [BlobTestNode::new(&tasks).await, BlobTestNode::new(&tasks).await];
-        Self { own: Rig::new().await, followers, roles: [FollowerRole::VOTER; 2], client: client(), tasks }
+        Self {
+            own: Rig::new().await,
+            followers,
+            roles: [FollowerRole::VOTER; 2],
+            paces: [FollowerPace::Normal; 2],
+            client: client(),
+            tasks,
+        }
     }
 
     async fn receive(
@@ -49,7 +58,9 @@ impl ThreeNodes {
         body: BoxStream<'static, Result<Bytes, CallError>>,
     ) -> Result<(Vec<NodeId>, u64), CallError> {
         let followers = [0, 1].map(|n| self.followers[n].follower(&self.client, n, self.roles[n]));
-        let fanout = Fanout { group: GROUP, id: ID, form, followers: &followers, majority: 2, is_suspect: &|_| false };
+        let paces = self.paces;
+        let health = move |node: NodeId| FollowerHealth { pace: paces[node.0 as usize - 2], ..FollowerHealth::IDLE };
+        let fanout = Fanout { group: GROUP, id: ID, form, followers: &followers, majority: 2, health: &health };
         let receiving = tokio::time::timeout(Duration::from_secs(60), receive(&self.own.store, &fanout, body));
         let outcome = receiving.await.expect("an upload does not hang")?;
         assert_eq!(outcome.left_out.is_some(), outcome.holders.len() < followers.len());

@@ -26,6 +26,7 @@ mod life;
 mod listing;
 mod lost_files;
 mod modes;
+mod progress;
 mod quiescing;
 mod reads;
 mod rebuilding;

@@ -82,6 +82,17 @@ impl FeedSender {
         queue.end == FeedEnd::Sound && queue.chunks.is_empty()
     }
 
+    /// Returns a function for the time of the follower's last step. Waiting for more data counts as one.
+    pub fn last_step(&self) -> impl Fn() -> Instant + Send + Sync + use<> {
+        let queue = self.0.clone();
+        let began = Instant::now();
+        move || {
+            let queue = queue.lock();
+            let is_waiting = queue.end == FeedEnd::Open && queue.chunks.is_empty();
+            if is_waiting { Instant::now() } else { queue.taken.unwrap_or(began) }
+        }
+    }
+
     /// The backlog in bytes, and when data was last consumed.
     pub fn backlog(&self) -> (usize, Option<Instant>) {
         let queue = self.0.lock();

@@ -33,6 +33,7 @@ use tokio::time::timeout;
 
 pub use self::form::UploadForm;
 pub use self::local::{CompleteFile, LocalFile};
+pub use self::patience::FollowerPace;
 pub use self::state::FollowerRole;
 use self::transfer::FanoutUpload;
 use crate::direct::CopyReason;
@@ -56,8 +57,20 @@ pub struct Fanout<'a> {
     pub followers: &'a [FanoutFollower],
     /// The number of voters that must store the blob, including the sender if it has a local file.
     pub majority: usize,
-    /// Whether heartbeats show that a follower is down, or much slower than the other voters.
-    pub is_suspect: &'a (dyn Fn(NodeId) -> bool + Sync),
+    pub health: &'a (dyn Fn(NodeId) -> FollowerHealth + Sync),
+}
+
+/// What heartbeats show about a follower.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FollowerHealth {
+    pub pace: FollowerPace,
+    /// The delay of its disks; `None` if it is down.
+    pub delay: Option<Duration>,
+}
+
+impl FollowerHealth {
+    /// A live follower with idle disks.
+    pub const IDLE: Self = Self { pace: FollowerPace::Normal, delay: Some(Duration::ZERO) };
 }
 
 /// The client's side of an upload.

@@ -4,7 +4,7 @@
 //! read, send and write the whole blob again, just when the cluster may be overloaded.
 //!
 //! The sender cannot tell how much slower a follower is: it holds all followers to the pace of the slowest, so one that
-//! is only a tenth slower blocks the upload all the time. Only heartbeats compare the disks, and make it a *suspect*.
+//! is only a tenth slower blocks the upload all the time. Only heartbeats compare the nodes ([`FollowerPace`]).
 
 use std::time::Duration;
 
@@ -22,23 +22,15 @@ pub const FRAGMENT_GRACE_MIN: Duration = Duration::from_secs(1);
 /// The maximum of the grace period described at [`GRACE_MIN`].
 pub const GRACE_MAX: Duration = Duration::from_secs(5);
 
-/// The wait for the fragment of a short blob. It leaves time to restore copies before a gateway sends the body again.
-const FRAGMENT_WAIT_MIN: Duration = Duration::from_secs(3);
-const FRAGMENT_WAIT_MAX: Duration = Duration::from_secs(6);
-/// The wait grows by a second for so many bytes, because a fallback costs more with the length.
-const BYTES_PER_WAIT_SECOND: u64 = 2 << 20;
-/// A follower that lets the body pass at this many bytes per second slows the client down, and is not left behind.
-const CRAWL_RATE: u64 = 512 << 10;
-/// Nor is one that blocks the upload for up to this many times as long as everything else takes.
-const BLOCKING_FACTOR: u32 = 3;
-
-/// How long after the last byte a follower that is not a suspect may take to sync its fragment of `len` bytes.
-pub fn fragment_wait(len: u64) -> Duration {
-    (FRAGMENT_WAIT_MIN + Duration::from_secs(len / BYTES_PER_WAIT_SECOND)).min(FRAGMENT_WAIT_MAX)
-}
-
-/// How long in total such a follower may block the upload, of which `passed` bytes have been passed on. `unblocked` is
-/// the rest of the upload's duration.
-pub fn fragment_blocking(len: u64, passed: u64, unblocked: Duration) -> Duration {
-    fragment_wait(len).max(Duration::from_secs(passed / CRAWL_RATE)).max(unblocked * BLOCKING_FACTOR)
+/// How a follower compares with the other voters, according to heartbeats.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FollowerPace {
+    /// Its fragment is awaited, and its copy within the limits of this module.
+    Normal,
+    /// Its disk is about as busy as those of a majority. Its copy is awaited too, because repair would add work.
+    Busy,
+    /// It is much slower than its peers, so its copy is not awaited at all.
+    Slow,
+    /// It sends no heartbeats.
+    Down,
 }

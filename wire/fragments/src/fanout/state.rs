@@ -2,8 +2,8 @@
 //!
 //! A follower is *on pace* while its backlog is at most [`WINDOW`] bytes; otherwise it blocks the upload. That time is
 //! charged to it only while a majority and the local file are on pace, and it is dropped when it has used up the
-//! upload's [`patience`](super::patience). If the majority needs the follower, the client waits for as long as it accepts
-//! any data within [`STALL_TIMEOUT`].
+//! upload's [`patience`](super::patience). If the majority needs the follower, the client waits for as long as the
+//! [rule of progress](crate::progress) allows.
 //!
 //! While a shard moves, its new voters are *awaited*: they are dropped only if they accept no data for [`IDLE`], or do
 //! not respond that long after the majority. Otherwise a slow disk would never catch up with steady uploads.
@@ -13,17 +13,11 @@ use std::time::Duration;
 use holdfast_wire::error::CallError;
 use tokio::time::Instant;
 
-use super::patience::{
-    FOLLOWER_WAIT_MAX, FRAGMENT_GRACE_MIN, GRACE_MAX, GRACE_MIN, IDLE, IDLE_AT_FIRST, fragment_blocking, fragment_wait,
-};
+use super::patience::{FOLLOWER_WAIT_MAX, FRAGMENT_GRACE_MIN, FollowerPace, GRACE_MAX, GRACE_MIN, IDLE, IDLE_AT_FIRST};
 use crate::direct::CopyReason;
 
 /// The backlog in bytes above which a follower blocks the upload.
 pub const WINDOW: usize = 512 << 10;
-/// A follower with a backlog that accepts no data for this long has failed.
-pub const STALL_TIMEOUT: Duration = Duration::from_secs(10);
-/// The response timeout for a follower that has received all data.
-pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A follower's role in an upload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,13 +28,11 @@ pub struct FollowerRole {
     pub awaited: bool,
     /// Whether it has an older release, which accepts only hashed frames.
     pub needs_hash: bool,
-    /// Whether its disk has stalled. Its buffers still accept data, so no other follower is dropped in its favor.
-    pub stalls: bool,
 }
 
 impl FollowerRole {
     /// A voter of a shard that is not moving.
-    pub const VOTER: Self = Self { votes: true, awaited: false, needs_hash: false, stalls: false };
+    pub const VOTER: Self = Self { votes: true, awaited: false, needs_hash: false };
 }
 
 /// The state of one follower's copy.
@@ -56,8 +48,7 @@ pub(super) struct Follower {
     begun: bool,
     /// How long the upload waited for it while it could have gone on.
     held_up: Duration,
-    /// Whether heartbeats show that it is down, or much slower than the others.
-    is_suspect: bool,
+    pace: FollowerPace,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,10 +63,8 @@ enum TransferState {
 pub(super) struct FanoutState {
     /// The number of copies required, including the local file.
     majority: usize,
-    /// The blob's length, if the nodes get fragments.
-    coded_len: Option<u64>,
-    /// The number of bytes that have been passed on.
-    passed: u64,
+    /// Whether the nodes get fragments.
+    is_coded: bool,
     began: Instant,
     followers: Vec<Follower>,
     /// When the last byte came in.
@@ -94,8 +83,10 @@ pub(super) struct FanoutState {
 /// What to do now.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum FanoutStep {
-    /// Read the client's next bytes, if there are more. Re-evaluate at the given time or on the next event.
-    Take(Option<Instant>),
+    /// Read the client's next bytes, if there are more.
+    Take,
+    /// Do not read from the client. Re-evaluate on the next event.
+    Wait,
     /// Do not read from the client. Re-evaluate at the given time or on the next event.
     Hold(Instant),
     /// Drop this follower and re-evaluate.
@@ -115,12 +106,11 @@ impl FanoutState {
             moved: now,
             begun: false,
             held_up: Duration::ZERO,
-            is_suspect: false,
+            pace: FollowerPace::Normal,
         };
         Self {
             majority,
-            coded_len: None,
-            passed: 0,
+            is_coded: false,
             began: now,
             followers: followers.into_iter().map(follower).collect(),
             ended: None,
@@ -132,9 +122,9 @@ impl FanoutState {
         }
     }
 
-    /// Makes this the state of an upload of `len` bytes in fragments.
-    pub fn for_fragments(self, len: u64) -> Self {
-        Self { coded_len: Some(len), ..self }
+    /// Makes this the state of an upload in fragments.
+    pub fn for_fragments(self) -> Self {
+        Self { is_coded: true, ..self }
     }
 
     /// Makes this the state of a sender that stores nothing itself.
@@ -142,15 +132,13 @@ impl FanoutState {
         Self { has_local_file: false, own: true, ..self }
     }
 
-    /// Records how many bytes have been passed on, and whether the local file has no room for more.
-    pub fn saw_sender(&mut self, passed: u64, is_local_full: bool) {
-        self.passed = passed;
+    /// Records whether the local file has no room for more bytes.
+    pub fn saw_sender(&mut self, is_local_full: bool) {
         self.is_local_full = is_local_full;
     }
 
-    /// Records whether heartbeats show that a follower is down, or much slower than the others.
-    pub fn suspect(&mut self, index: usize, is_suspect: bool) {
-        self.followers[index].is_suspect = is_suspect;
+    pub fn saw_pace(&mut self, index: usize, pace: FollowerPace) {
+        self.followers[index].pace = pace;
     }
 
     /// Records that a follower has a backlog of `behind` bytes and last accepted data at `taken`.
@@ -203,9 +191,12 @@ impl FanoutState {
         })
     }
 
-    fn leave_out(&mut self, index: usize, reason: CopyReason, message: &str) -> FanoutStep {
-        self.followers[index].state = TransferState::Out(CallError::unavailable(message), reason);
-        FanoutStep::Drop(index)
+    /// Records that a follower has failed by the rule of progress.
+    pub fn stalled(&mut self, index: usize, error: CallError) {
+        let reason = if self.is_ended() { CopyReason::LateResponse } else { CopyReason::FellBehind };
+        if self.followers[index].is_in_progress() {
+            self.followers[index].state = TransferState::Out(error, reason);
+        }
     }
 
     /// What to do at `now`.
@@ -221,60 +212,63 @@ impl FanoutState {
     }
 
     fn next_while_open(&mut self, now: Instant) -> FanoutStep {
-        if let Some(late) = self.find(|f| f.is_in_progress() && f.behind > 0 && now >= f.moved + STALL_TIMEOUT) {
-            return self.leave_out(late, CopyReason::FellBehind, &format!("accepted no data for {STALL_TIMEOUT:?}"));
-        }
-        if self.find(Follower::lags).is_none() {
+        if !self.followers.iter().any(Follower::lags) {
             self.holding = None;
-            return FanoutStep::Take(self.stall_at());
+            return FanoutStep::Take;
         }
-        let is_on_pace =
-            |f: &Follower| f.state == TransferState::Holds || f.is_in_progress() && !f.lags() && !f.part.stalls;
-        let can_do_without = !self.is_local_full && self.is_majority(is_on_pace);
+        let can_do_without = !self.is_local_full && self.is_majority(Follower::is_on_pace);
         self.holding = can_do_without.then_some(now);
-
-        let too_late = self.find(|f| f.lags() && now >= self.patient_until(f, now));
-        if let Some(late) = too_late.filter(|_| can_do_without) {
-            return self.leave_out(late, CopyReason::FellBehind, "fell behind");
+        if !can_do_without {
+            return FanoutStep::Wait;
         }
-        let patient = self.followers.iter().filter(|f| f.lags()).map(|f| self.patient_until(f, now)).min();
-        let look = self.stall_at().into_iter().chain(patient.filter(|_| can_do_without)).min();
-        FanoutStep::Hold(look.unwrap_or(now + STALL_TIMEOUT))
+
+        let dispensable = self.followers.iter().enumerate().filter(|(_, f)| f.lags() && !self.waits_for(f));
+        match dispensable.map(|(index, f)| (self.patient_until(f, now), index)).min() {
+            None => FanoutStep::Wait,
+            Some((until, _)) if now < until => FanoutStep::Hold(until),
+            Some((_, index)) => {
+                let error = CallError::unavailable("fell behind");
+                self.followers[index].state = TransferState::Out(error, CopyReason::FellBehind);
+                FanoutStep::Drop(index)
+            }
+        }
+    }
+
+    /// Whether only the rule of progress ends the wait for a follower, because going on without it would add work.
+    fn waits_for(&self, follower: &Follower) -> bool {
+        match follower.pace {
+            FollowerPace::Normal => self.is_coded,
+            FollowerPace::Busy => follower.part.votes || follower.part.awaited,
+            FollowerPace::Slow | FollowerPace::Down => false,
+        }
     }
 
     /// When a follower is dropped if it goes on blocking the upload.
     fn patient_until(&self, follower: &Follower, now: Instant) -> Instant {
-        let elapsed = now.saturating_duration_since(self.began);
-        if let Some(len) = self.coded_len.filter(|_| !follower.is_suspect) {
-            let allowed = fragment_blocking(len, self.passed, elapsed.saturating_sub(follower.held_up));
-            return now + allowed.saturating_sub(follower.held_up);
-        }
         if follower.part.awaited {
             return follower.moved + IDLE;
         }
-        let allowed = FOLLOWER_WAIT_MAX.max(elapsed / 2);
+        if follower.pace == FollowerPace::Slow && !self.is_coded {
+            return now;
+        }
+        let allowed = FOLLOWER_WAIT_MAX.max(now.saturating_duration_since(self.began) / 2);
         (now + allowed.saturating_sub(follower.held_up)).min(follower.moved + follower.idle())
     }
 
     fn next_after(&mut self, ended: Instant, now: Instant) -> FanoutStep {
-        let late = |f: &Follower| {
-            f.is_in_progress()
-                && now >= if f.behind > 0 { f.moved + STALL_TIMEOUT } else { f.moved.max(ended) + RESPONSE_TIMEOUT }
-        };
-        if let Some(late) = self.find(late) {
-            return self.leave_out(late, CopyReason::LateResponse, "did not respond in time");
-        }
-        let holders = self.followers.iter().enumerate().filter(|(_, f)| f.state == TransferState::Holds);
-        let holders: Vec<usize> = holders.map(|(index, _)| index).collect();
-        let deadline = now + STALL_TIMEOUT;
         if !self.own || !self.is_majority(|f| f.state == TransferState::Holds) {
-            return FanoutStep::Hold(self.answer_at(ended).unwrap_or(deadline).min(deadline));
+            return FanoutStep::Wait;
         }
         let enough = *self.enough.get_or_insert(now);
-        let unfinished = self.followers.iter().filter(|f| f.is_in_progress());
-        match unfinished.map(|f| self.grace_until(f, ended, enough)).max() {
+        let unfinished = || self.followers.iter().filter(|f| f.is_in_progress());
+        if unfinished().any(|f| self.waits_for(f)) {
+            return FanoutStep::Wait;
+        }
+
+        let holders = self.followers.iter().enumerate().filter(|(_, f)| f.state == TransferState::Holds);
+        match unfinished().map(|f| self.grace_until(f, ended, enough)).max() {
             Some(grace) if now < grace => FanoutStep::Hold(grace),
-            Some(_) | None => FanoutStep::Done(holders),
+            Some(_) | None => FanoutStep::Done(holders.map(|(index, _)| index).collect()),
         }
     }
 
@@ -283,11 +277,11 @@ impl FanoutState {
         let syncs = enough.saturating_duration_since(ended);
         let all = enough.saturating_duration_since(self.began);
         let at_least = |least: Duration| enough + syncs.max(all / 2).clamp(least, GRACE_MAX);
-        match self.coded_len {
-            Some(_) if follower.is_suspect => at_least(FRAGMENT_GRACE_MIN),
-            Some(len) => at_least(FRAGMENT_GRACE_MIN).max(ended + fragment_wait(len)),
-            None if follower.part.awaited => at_least(IDLE),
-            None => at_least(GRACE_MIN),
+        match follower.pace {
+            _ if self.is_coded => at_least(FRAGMENT_GRACE_MIN),
+            _ if follower.part.awaited => at_least(IDLE),
+            FollowerPace::Slow => enough,
+            FollowerPace::Normal | FollowerPace::Busy | FollowerPace::Down => at_least(GRACE_MIN),
         }
     }
 
@@ -295,30 +289,17 @@ impl FanoutState {
     fn charge(&mut self, now: Instant) {
         if let Some(since) = self.holding.replace(now).filter(|_| self.ended.is_none()) {
             let waited = now.saturating_duration_since(since);
-            self.followers.iter_mut().filter(|f| f.lags()).for_each(|f| f.held_up += waited);
+            let blocking = self.followers.iter_mut().filter(|f| f.lags() && f.pace != FollowerPace::Busy);
+            blocking.for_each(|f| f.held_up += waited);
         } else {
             self.holding = None;
         }
-    }
-
-    fn stall_at(&self) -> Option<Instant> {
-        self.followers.iter().filter(|f| f.is_in_progress() && f.behind > 0).map(|f| f.moved + STALL_TIMEOUT).min()
-    }
-
-    fn answer_at(&self, ended: Instant) -> Option<Instant> {
-        let at =
-            |f: &Follower| if f.behind > 0 { f.moved + STALL_TIMEOUT } else { f.moved.max(ended) + RESPONSE_TIMEOUT };
-        self.followers.iter().filter(|f| f.is_in_progress()).map(at).min()
     }
 
     /// Whether these followers and the local file are a majority.
     fn is_majority(&self, which: impl Fn(&Follower) -> bool) -> bool {
         let voters = self.followers.iter().filter(|f| f.part.votes && which(f)).count();
         usize::from(self.has_local_file) + voters >= self.majority
-    }
-
-    fn find(&self, which: impl Fn(&Follower) -> bool) -> Option<usize> {
-        self.followers.iter().position(which)
     }
 
     /// The error for an unreachable majority. A full disk takes precedence, because the client should know about it.
@@ -343,6 +324,11 @@ impl Follower {
 
     fn lags(&self) -> bool {
         self.is_in_progress() && self.behind > WINDOW
+    }
+
+    /// The buffers of a slow follower still accept data, but no other follower is dropped in its favor.
+    fn is_on_pace(&self) -> bool {
+        self.state == TransferState::Holds || self.is_in_progress() && !self.lags() && self.pace != FollowerPace::Slow
     }
 
     fn idle(&self) -> Duration {

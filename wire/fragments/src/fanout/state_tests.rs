@@ -31,7 +31,7 @@ fn a_follower_behind_is_dropped_after_patience_when_the_rest_is_a_majority() {
         "time adds up, it does not begin again"
     );
     assert_eq!(course.next(t + FOLLOWER_WAIT_MAX), FanoutStep::Drop(1));
-    assert!(matches!(course.next(t + FOLLOWER_WAIT_MAX), FanoutStep::Take(_)));
+    assert!(matches!(course.next(t + FOLLOWER_WAIT_MAX), FanoutStep::Take));
 }
 
 #[test]
@@ -45,7 +45,7 @@ fn a_learner_never_makes_a_majority() {
     course.ended(t);
     course.own_done();
     course.answered(1, Ok(()));
-    assert!(matches!(course.next(t + GRACE_MAX), FanoutStep::Hold(_)));
+    assert!(matches!(course.next(t + GRACE_MAX), FanoutStep::Wait));
     course.answered(0, Err(CallError::Overloaded));
     assert!(matches!(course.next(t + GRACE_MAX), FanoutStep::Fail(_)));
 }
@@ -93,7 +93,7 @@ fn time_is_charged_while_a_follower_lags_and_not_while_it_is_on_pace() {
     course.saw(1, WINDOW + 1, Some(t), t);
     course.next(t);
     course.saw(1, 0, Some(t + ms(100)), t + ms(100));
-    assert!(matches!(course.next(t + ms(100)), FanoutStep::Take(_)));
+    assert!(matches!(course.next(t + ms(100)), FanoutStep::Take));
     course.saw(1, WINDOW + 1, Some(t + ms(900)), t + ms(900));
     assert_eq!(course.next(t + ms(900)), FanoutStep::Hold(t + ms(900) + FOLLOWER_WAIT_MAX - ms(100)));
 }
@@ -115,10 +115,10 @@ fn the_client_waits_for_a_follower_without_whom_there_is_no_majority() {
     let (mut course, t) = three();
     course.answered(0, Err(CallError::Overloaded));
     course.saw(1, WINDOW + 1, Some(t), t);
-    assert_eq!(course.next(t), FanoutStep::Hold(t + STALL_TIMEOUT));
-    assert_eq!(course.next(t + IDLE * 2), FanoutStep::Hold(t + STALL_TIMEOUT));
-    assert_eq!(course.next(t + STALL_TIMEOUT), FanoutStep::Drop(1));
-    assert!(matches!(course.next(t + STALL_TIMEOUT), FanoutStep::Fail(CallError::Unavailable { .. })));
+    assert_eq!(course.next(t), FanoutStep::Wait);
+    assert_eq!(course.next(t + IDLE * 2), FanoutStep::Wait);
+    course.stalled(1, CallError::Aborted);
+    assert!(matches!(course.next(t + GRACE_MAX), FanoutStep::Fail(CallError::Unavailable { .. })));
 }
 
 #[test]
@@ -126,8 +126,8 @@ fn both_behind_together_are_waited_for() {
     let (mut course, t) = three();
     course.saw(0, WINDOW + 1, Some(t), t);
     course.saw(1, WINDOW + 1, Some(t), t);
-    assert_eq!(course.next(t), FanoutStep::Hold(t + STALL_TIMEOUT));
-    assert_eq!(course.next(t + IDLE * 2), FanoutStep::Hold(t + STALL_TIMEOUT));
+    assert_eq!(course.next(t), FanoutStep::Wait);
+    assert_eq!(course.next(t + IDLE * 2), FanoutStep::Wait);
     course.saw(0, 0, Some(t + IDLE * 2), t + IDLE * 2);
     assert_eq!(course.next(t + IDLE * 2), FanoutStep::Drop(1), "now the first suffices");
 }
@@ -136,7 +136,7 @@ fn both_behind_together_are_waited_for() {
 fn a_full_disk_is_said_so() {
     let (mut course, t) = three();
     course.answered(0, Err(CallError::NoSpace));
-    assert!(matches!(course.next(t), FanoutStep::Take(_)));
+    assert!(matches!(course.next(t), FanoutStep::Take));
     course.answered(1, Err(CallError::Overloaded));
     assert_eq!(course.next(t), FanoutStep::Fail(CallError::NoSpace));
 }
@@ -148,7 +148,7 @@ fn a_majority_needs_this_nodes_copy_and_all_are_waited_for_a_little() {
     course.ended(t);
     assert!(course.is_ended());
     course.answered(0, Ok(()));
-    assert!(matches!(course.next(t + ms(80)), FanoutStep::Hold(_)), "a follower and no own copy");
+    assert!(matches!(course.next(t + ms(80)), FanoutStep::Wait), "a follower and no own copy");
     course.own_done();
     assert_eq!(course.next(t + ms(100)), FanoutStep::Hold(t + ms(200)), "as long again");
     assert_eq!(course.next(t + ms(200)), FanoutStep::Done(vec![0]));
@@ -160,52 +160,25 @@ fn a_majority_needs_this_nodes_copy_and_all_are_waited_for_a_little() {
 fn a_window_may_wait_and_no_byte_more() {
     let (mut course, t) = three();
     course.saw(0, WINDOW, Some(t), t);
-    assert_eq!(course.next(t), FanoutStep::Take(Some(t + STALL_TIMEOUT)));
+    assert_eq!(course.next(t), FanoutStep::Take);
     course.saw(0, WINDOW + 1, Some(t), t);
     assert!(matches!(course.next(t), FanoutStep::Hold(_)));
 }
 
 #[test]
-fn behind_the_last_byte_bytes_that_wait_must_move_and_an_answer_has_longer() {
-    let (mut course, t) = three();
-    course.saw(0, 0, Some(t), t);
-    course.saw(1, 1, Some(t + ms(100)), t + ms(100));
-    let ended = t + ms(1000);
-    course.ended(ended);
-    let stalled = t + ms(100) + STALL_TIMEOUT;
-    assert_eq!(course.next(ended), FanoutStep::Hold(stalled), "the one with bytes left is due first");
-    assert!(matches!(course.next(stalled - ms(1)), FanoutStep::Hold(_)));
-    assert_eq!(course.next(stalled), FanoutStep::Drop(1));
-    let late = ended + RESPONSE_TIMEOUT;
-    assert_eq!(course.next(late - ms(1)), FanoutStep::Hold(late));
-    assert_eq!(course.next(late), FanoutStep::Drop(0));
-
-    // One that took its last bytes behind the client's has the time from then on.
-    let (mut course, t) = three();
-    course.saw(0, 1, Some(t), t);
-    course.answered(1, Err(CallError::Overloaded));
-    course.ended(t);
-    let moved = t + ms(3000);
-    course.saw(0, 0, Some(moved), moved);
-    let late = moved + RESPONSE_TIMEOUT;
-    assert_eq!(course.next(late - ms(1)), FanoutStep::Hold(late));
-    assert_eq!(course.next(late), FanoutStep::Drop(0));
-}
-
-#[test]
-fn a_node_that_waits_for_its_own_disk_alone_looks_again_in_time() {
+fn a_node_that_waits_for_its_own_disk_alone_is_not_done() {
     let (mut course, t) = three();
     course.ended(t);
     course.answered(0, Ok(()));
     course.answered(1, Ok(()));
-    assert_eq!(course.next(t + ms(10)), FanoutStep::Hold(t + ms(10) + STALL_TIMEOUT));
+    assert_eq!(course.next(t + ms(10)), FanoutStep::Wait);
 }
 
 #[test]
 fn without_followers_the_own_copy_is_the_majority() {
     let t = Instant::now();
     let mut course = FanoutState::new(1, [], t);
-    assert_eq!(course.next(t), FanoutStep::Take(None));
+    assert_eq!(course.next(t), FanoutStep::Take);
     course.ended(t);
     course.own_done();
     assert_eq!(course.next(t), FanoutStep::Done(vec![]));
@@ -217,17 +190,35 @@ fn a_follower_that_does_not_answer_fails_the_upload_that_needs_it() {
     course.answered(0, Err(CallError::Overloaded));
     course.ended(t);
     course.own_done();
-    assert!(matches!(course.next(t), FanoutStep::Hold(_)));
-    assert_eq!(course.next(t + RESPONSE_TIMEOUT), FanoutStep::Drop(1));
-    assert!(matches!(course.next(t + RESPONSE_TIMEOUT), FanoutStep::Fail(_)));
+    assert!(matches!(course.next(t), FanoutStep::Wait));
+    course.stalled(1, CallError::Aborted);
+    assert!(matches!(course.next(t + GRACE_MAX), FanoutStep::Fail(_)));
 }
 
 #[test]
 fn a_lagging_follower_is_not_dropped_in_favor_of_one_whose_disk_stalls() {
     for stalls in [false, true] {
-        let now = Instant::now();
-        let mut state = FanoutState::new(2, [FollowerRole::VOTER, FollowerRole { stalls, ..FollowerRole::VOTER }], now);
+        let (mut state, now) = three();
+        state.saw_pace(1, if stalls { FollowerPace::Slow } else { FollowerPace::Normal });
         state.saw(0, WINDOW + 1, Some(now), now);
         assert_eq!(state.next(now + IDLE) == FanoutStep::Drop(0), !stalls);
+    }
+}
+
+#[test]
+fn a_copy_is_awaited_from_an_equally_busy_voter_and_never_from_a_slow_one() {
+    let (mut state, began) = three();
+    state.saw_pace(1, FollowerPace::Busy);
+    state.saw(1, WINDOW + 1, Some(began), began);
+    let mut ended = state.clone();
+    ended.ended(began);
+    ended.own_done();
+    ended.answered(0, Ok(()));
+
+    for (mut busy, step) in [(state, FanoutStep::Drop(1)), (ended, FanoutStep::Done(vec![0]))] {
+        let mut slow = busy.clone();
+        slow.saw_pace(1, FollowerPace::Slow);
+        assert_eq!(slow.next(began), step);
+        assert_eq!([busy.next(began), busy.next(began + ms(60_000))], [FanoutStep::Wait, FanoutStep::Wait]);
     }
 }

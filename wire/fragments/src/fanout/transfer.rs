@@ -8,6 +8,7 @@ use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use holdfast_wire::error::CallError;
+use holdfast_wire::frame::Frames;
 use holdfast_wire::race::Race;
 use holdfast_wire::service::Body;
 use holdfast_wire::transport::decode;
@@ -21,15 +22,21 @@ use super::state::{FanoutState, FanoutStep};
 use super::{Fanout, FanoutOutcome, UploadSource};
 use crate::error::BlobError;
 use crate::peer::{BlobWriteResponse, WriteHead};
+use crate::progress::{self, NO_LIMIT, POLL_INTERVAL, ProgressReport};
 
-/// The overall timeout of a request to a follower. [`FanoutState`] detects stalls much earlier.
-const TIMEOUT: Duration = Duration::from_secs(24 * 3600);
-/// How often a waiting upload looks for suspects among its followers.
-const SUSPECT_INTERVAL: Duration = Duration::from_millis(250);
+/// While one node holds the upload up, the others get an idle frame this often, so that they go on waiting.
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a failed upload waits for followers that are still storing the blob.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
-type FollowerResult = (usize, Result<u64, CallError>);
+type FollowerResult = (usize, FollowerEnd);
+
+/// How the request to a follower has ended.
+enum FollowerEnd {
+    /// With the length of the stored blob.
+    Answered(Result<u64, CallError>),
+    Stalled(CallError),
+}
 
 /// The state of this node's copy or fragment.
 enum LocalCopy {
@@ -64,7 +71,7 @@ enum FanoutEvent {
     Look,
 }
 
-pub(super) struct FanoutUpload {
+pub(super) struct FanoutUpload<'a> {
     body: BoxStream<'static, Result<Bytes, CallError>>,
     own: LocalCopy,
     distributor: Distributor,
@@ -72,7 +79,7 @@ pub(super) struct FanoutUpload {
     feeds: Vec<FeedSender>,
     /// For each follower, the signal that cancels its request.
     cancels: Vec<Arc<Notify>>,
-    answers: Race<'static, FollowerResult>,
+    answers: Race<'a, FollowerResult>,
     course: FanoutState,
     moved: Arc<Notify>,
     len: u64,
@@ -80,12 +87,12 @@ pub(super) struct FanoutUpload {
     /// When the client last sent data, or was last held back by backpressure.
     heard: Instant,
     silence: Duration,
-    /// When to look for suspects next.
+    /// When to look at the heartbeats next.
     review_at: Instant,
 }
 
-impl FanoutUpload {
-    pub fn begin(fanout: &Fanout<'_>, source: UploadSource, local: Option<Box<dyn LocalFile>>) -> Self {
+impl<'a> FanoutUpload<'a> {
+    pub fn begin(fanout: &'a Fanout<'a>, source: UploadSource, local: Option<Box<dyn LocalFile>>) -> Self {
         let Fanout { form, followers, .. } = fanout;
         let blob = || WriteHead { group: fanout.group, id: fanout.id, created_ms: source.created_ms };
         let moved = Arc::new(Notify::new());
@@ -95,23 +102,30 @@ impl FanoutUpload {
         for (index, follower) in followers.iter().enumerate() {
             let (feed, fed) = feed(moved.clone(), form.backlog_weight());
             let dropped = Arc::new(Notify::new());
+            let stalled = progress::stalled(
+                feed.last_step(),
+                move || (fanout.health)(follower.node).delay,
+                move || ProgressReport::query(&*follower.service, fanout.id),
+            );
             feeds.push(feed);
             cancels.push(dropped.clone());
             let (path, head) = form.request(index, followers.len(), blob());
-            let sending = follower.service.exchange(path, head, Body::streamed(fed), TIMEOUT);
+            let sending = follower.service.exchange(path, head, Body::streamed(fed), NO_LIMIT);
             answers.push(async move {
                 let answer = tokio::select! {
+                    biased;
                     answer = sending => answer.and_then(|(head, _)| decode::<BlobWriteResponse>(&head)),
                     () = dropped.notified() => Err(CallError::Aborted),
+                    error = stalled => return (index, FollowerEnd::Stalled(error)),
                 };
-                (index, answer.map(|answer| answer.len))
+                (index, FollowerEnd::Answered(answer.map(|answer| answer.len)))
             });
         }
 
         let now = Instant::now();
         let mut course = FanoutState::new(fanout.majority, followers.iter().map(|follower| follower.role), now);
-        if let UploadForm::Fragments { len, .. } = form {
-            course = course.for_fragments(*len);
+        if matches!(form, UploadForm::Fragments { .. }) {
+            course = course.for_fragments();
         }
         if local.is_none() {
             course = course.without_local_file();
@@ -133,7 +147,7 @@ impl FanoutUpload {
             announced: form.announced(),
             heard: now,
             silence: source.silence,
-            review_at: now + SUSPECT_INTERVAL,
+            review_at: now,
         }
     }
 
@@ -143,7 +157,8 @@ impl FanoutUpload {
             let now = Instant::now();
             self.observe(fanout, now);
             let (take, look) = match self.course.next(now) {
-                FanoutStep::Take(look) => (true, look),
+                FanoutStep::Take => (true, self.is_local_full().then_some(self.review_at)),
+                FanoutStep::Wait => (false, Some(self.review_at)),
                 FanoutStep::Hold(look) => (false, Some(look.min(self.review_at))),
                 FanoutStep::Drop(index) => {
                     self.feeds[index].abort();
@@ -159,11 +174,19 @@ impl FanoutUpload {
             if !take {
                 self.heard = now;
             }
+            if look.is_some() {
+                self.keep_followers_waiting(now);
+            }
             match self.event(take, look).await? {
                 FanoutEvent::Chunk(Some(chunk)) => self.pass_on(chunk)?,
                 FanoutEvent::Chunk(None) => self.end()?,
                 FanoutEvent::Kept => self.course.own_done(),
-                FanoutEvent::Answer((index, answer)) => self.answered(index, answer),
+                FanoutEvent::Answer((index, FollowerEnd::Answered(answer))) => self.answered(index, answer),
+                FanoutEvent::Answer((index, FollowerEnd::Stalled(error))) => {
+                    tracing::debug!(%error, index, "stopped waiting for a follower");
+                    self.feeds[index].abort();
+                    self.course.stalled(index, error);
+                }
                 FanoutEvent::Look => {}
             }
         }
@@ -174,13 +197,24 @@ impl FanoutUpload {
             let (behind, taken) = feed.backlog();
             self.course.saw(index, behind, taken, now);
         }
-        let is_local_full = matches!(&self.own, LocalCopy::Receiving(file) if !file.has_room());
-        self.course.saw_sender(self.len, is_local_full);
+        self.course.saw_sender(self.is_local_full());
 
         if now >= self.review_at {
-            self.review_at = now + SUSPECT_INTERVAL;
+            self.review_at = now + POLL_INTERVAL;
             for (index, follower) in fanout.followers.iter().enumerate() {
-                self.course.suspect(index, (fanout.is_suspect)(follower.node));
+                self.course.saw_pace(index, (fanout.health)(follower.node).pace);
+            }
+        }
+    }
+
+    fn is_local_full(&self) -> bool {
+        matches!(&self.own, LocalCopy::Receiving(file) if !file.has_room())
+    }
+
+    fn keep_followers_waiting(&self, now: Instant) {
+        for feed in &self.feeds {
+            if matches!(feed.backlog(), (0, Some(taken)) if now >= taken + KEEP_ALIVE_INTERVAL) {
+                feed.put(&[Frames::idle()]);
             }
         }
     }

@@ -188,12 +188,11 @@ async fn uploads_that_begin_as_copies_are_relayed_and_counted_by_reason() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_longest_put_is_planned_as_fragments_and_gets_time_to_fall_back() {
+async fn the_longest_put_is_planned_as_fragments() {
     let coded = CodedStand::coded(4).await;
     let host = coded.stand.cluster.host(1);
     let plan = crate::erasure::direct::plan(&host.handler.erasure, &coded.stand.leader().unwrap(), Some(5 << 30));
     assert_eq!(plan.map(|plan| plan.seats), Ok(coded.seats()));
-    assert_eq!(holdfast_wire::erasure::restore_allowance(5 << 30), Duration::from_secs(640));
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,0 +1,67 @@
+//! How busy disks and slow nodes change the timeouts and the receivers of writes.
+
+use holdfast_wire::encryption::{BucketKey, Encryption, Salt, SealedBy};
+use holdfast_wire::pressure::{Pressure, Resource};
+use tokio::time::sleep;
+
+use super::*;
+
+/// Three nodes whose syncs take a second, and that respond to nothing.
+async fn busy_bench() -> Bench {
+    let bench = bench(1).await;
+    bench.fleet.script(|_, _| ScriptedReply::Never);
+    for node in &bench.fleet.nodes {
+        let mut heartbeat = node.heartbeat();
+        heartbeat.load.sync_us = 1_000_000;
+        node.say(heartbeat);
+    }
+    sleep(Duration::from_millis(200)).await;
+    bench
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_to_busy_disks_is_sent_once_and_waits_only_for_live_voters() {
+    for (silent, ack, seconds) in [
+        (&[][..], AckMode::All, 24),
+        (&[2], AckMode::Majority, 24),
+        (&[2], AckMode::All, 8),
+        (&[2, 3], AckMode::Majority, 8),
+    ] {
+        let bench = busy_bench().await;
+        silent.iter().for_each(|node| bench.fleet.node(*node).stop_heartbeats());
+
+        let modes = RequestModes { ack: Some(ack), ..RequestModes::default() };
+        let (written, took) = timed(bench.router.write(&bench.bucket, &key("k"), modes, put(&bench.bucket, "k"))).await;
+        assert!(matches!(written, Err(RouteError::Unknown(_))), "{written:?}");
+        assert_eq!(took.as_secs(), seconds, "silent: {silent:?}, {ack:?}");
+        assert_eq!(bench.fleet.calls(), 1);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_with_a_key_from_the_kms_keeps_its_deadline() {
+    let bench = busy_bench().await;
+    let Write::Put(mut object) = put(&bench.bucket, "k") else { unreachable!() };
+    let by = SealedBy::Transit(Box::new(BucketKey { master: "m".to_owned(), version: 1, ciphertext: String::new() }));
+    object.attributes.seal = Some(Encryption { by, wrapped: Vec::new(), salt: Salt(0) });
+
+    let modes = RequestModes::default();
+    let (_, took) = timed(bench.router.write(&bench.bucket, &key("k"), modes, Write::Put(object))).await;
+    assert_eq!(took.as_secs(), 8);
+}
+
+/// Node 1 leads.
+#[tokio::test(start_paused = true)]
+async fn a_slow_node_receives_no_upload() {
+    for (local, slow, calls) in [(Some(2), 2, [1, 0, 0]), (Some(1), 1, [0, 1, 0]), (None, 1, [0, 1, 0])] {
+        let bench = bench_of(FakeCluster::new(3, 1), local).await;
+        bench.fleet.script(|node, _| ok(Response::Uploaded { holders: vec![node] }));
+        let mut heartbeat = bench.fleet.node(slow).heartbeat();
+        heartbeat.load.pressure = Some(Pressure { slow: Some(Resource::DiskWrites), ..Pressure::default() });
+        bench.fleet.node(slow).say(heartbeat);
+        sleep(Duration::from_millis(200)).await;
+
+        bench.router.upload(&bench.bucket, &key("k"), Bytes::from_static(b"body").into()).await.unwrap();
+        assert_eq!([1, 2, 3].map(|node| bench.fleet.node(node).calls().len()), calls);
+    }
+}
