@@ -18,6 +18,8 @@ const LOCAL_SCORE_MAX: u64 = 80_000;
 pub enum AvailabilityTier {
     /// The replica is alive and ready, hosts the group and is caught up.
     Serving,
+    /// The same, but the node is much slower than its peers.
+    Slow,
     /// The replica is alive, but is not ready, lags behind, or does not report the group.
     Doubtful,
     /// The replica has sent no recent heartbeat.

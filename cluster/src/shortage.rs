@@ -1,10 +1,13 @@
 //! When a node is short of a resource, whatever its peers measure. Pure.
 
+use holdfast_wire::heartbeat::Load;
 use holdfast_wire::pressure::{CallLoad, DiskCalls, Resource, Waits};
 
 /// Causes come before their effects: a lack of CPU lengthens every call, and reads can queue behind writes.
 pub const RESOURCES: [Resource; 4] = [Resource::Cpu, Resource::DiskWrites, Resource::DiskReads, Resource::Network];
 
+/// A slow node takes at least this many times as long as its peers.
+pub const SLOWDOWN: u32 = 4;
 /// Shorter waits for a disk or the network are normal.
 pub const WAIT_LIMIT_MS: u32 = 100;
 /// A request waits for a processor many times, so this limit is lower.
@@ -42,6 +45,12 @@ pub fn is_short_of(waits: &Waits, resource: Resource) -> bool {
             disks(waits, resource).any(|calls| calls.wait_ms >= limit_ms && calls.busy_ms >= BUSY_MS_MIN)
         }
     }
+}
+
+/// Whether a node is slow or short of any resource. An older release reports only its syncs.
+pub fn is_strained(load: &Load) -> bool {
+    let Some(pressure) = &load.pressure else { return load.sync_us / 1000 >= WAIT_LIMIT_MS };
+    pressure.slow.is_some() || RESOURCES.iter().any(|resource| is_short_of(&pressure.waits, *resource))
 }
 
 /// The reads of a disk for [`Resource::DiskReads`], and otherwise its writes.

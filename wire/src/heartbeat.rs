@@ -69,7 +69,7 @@ pub struct Load {
     pub disk_free: u64,
     /// Total bytes of that file system.
     pub disk_total: u64,
-    /// Moving average of the log sync latency in µs, or the 99th percentile if the node's disk is slow.
+    /// Moving average of the log sync latency in µs, or the wait for a write if the node's disk is slow.
     pub sync_us: u32,
     /// The file system with the log and the index, if the node has the setting `blobs`. Sent in a heartbeat's trailer.
     #[serde(skip)]
@@ -81,9 +81,6 @@ pub struct Load {
     #[serde(skip)]
     pub pressure: Option<Pressure>,
 }
-
-/// A disk whose [`Load::sync_us`] is this high may be about to count as hung. Even a slow one is better.
-pub const STALLED_US: u64 = 3_000_000;
 
 /// A node's writes of blobs in the last few seconds. Unlike a latency, this does not depend on where the queue forms
 /// when all disks are busy.

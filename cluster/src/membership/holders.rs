@@ -9,7 +9,7 @@ use super::view::MembershipView;
 
 impl MembershipView {
     /// The nodes of `seats` in their order, and then the other nodes that run the shard. The node of this process comes
-    /// first, and those that are late, down or no longer members come last.
+    /// first, and those that are late, slow, down or no longer members come last.
     pub fn blob_holders(&self, group: GroupId, seats: &[(NodeId, Seat)], now: Instant) -> Vec<(NodeId, BlobHolder)> {
         let seated = seats.iter().map(|(node, seat)| (*node, Some(*seat)));
         let members = self.members(group, now).map(|link| link.node);
@@ -20,8 +20,10 @@ impl MembershipView {
             let Some(node) = self.node(id) else { continue };
             let is_away = !node.alive(now) || node.status(group).is_none();
             let holder = BlobHolder::node(node.link.holder.clone(), group, seat);
-            let holder = if is_away { holder.presumed_down() } else { holder };
-            ranked.push(((is_away, !node.link.local, node.link.holder.is_late()), id, holder));
+            let is_slow = node.is_slow_source();
+            let holder = if is_away || is_slow { holder.presumed_down() } else { holder };
+            let holder = if !is_away && node.is_strained() { holder.strained() } else { holder };
+            ranked.push(((is_away, is_slow, !node.link.local, node.link.holder.is_late()), id, holder));
         }
 
         ranked.sort_by_key(|(rank, ..)| *rank);

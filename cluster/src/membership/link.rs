@@ -30,7 +30,7 @@ pub struct NodeLink {
     pub local: bool,
     pub address: String,
     /// The node as a source of blocks.
-    pub(super) holder: Arc<HolderLink>,
+    pub(crate) holder: Arc<HolderLink>,
     service: Arc<dyn Service>,
     open: AtomicU32,
 }

@@ -9,8 +9,8 @@ mod holders;
 mod link;
 mod pressure;
 mod progress;
+mod readers;
 mod shards;
-mod slow_voters;
 pub mod time;
 mod view;
 

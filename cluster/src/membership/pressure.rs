@@ -5,6 +5,7 @@ use holdfast_wire::pressure::{Pressure, Resource};
 use tokio::time::Instant;
 
 use super::MembershipView;
+use crate::shortage::{SLOWDOWN, is_strained};
 
 impl MembershipView {
     /// Returns `None` if the node is down or has an older release.
@@ -14,6 +15,14 @@ impl MembershipView {
 
     /// The resource that makes `node` much slower than its peers.
     pub fn slow_resource(&self, node: NodeId, now: Instant) -> Option<Resource> {
-        self.pressure(node, now)?.slow
+        let load = &self.alive(node, now)?.load;
+        if let Some(pressure) = &load.pressure {
+            return pressure.slow;
+        }
+
+        // An older release reports no verdict, but raises its sync time while its disk is slow.
+        let live = || self.nodes().filter_map(|other| self.alive(other.link.node, now));
+        let faster = live().filter(|other| other.load.sync_us <= load.sync_us / SLOWDOWN);
+        (is_strained(load) && faster.count() > live().count() / 2).then_some(Resource::DiskWrites)
     }
 }

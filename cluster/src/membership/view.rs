@@ -221,6 +221,7 @@ impl MembershipView {
             });
             let ready = node.heard.as_ref().is_some_and(|heard| heard.heartbeat.not_ready.is_none());
             let tier = match (node.alive(now), keeps_up && ready) {
+                (true, true) if node.is_slow_source() => AvailabilityTier::Slow,
                 (true, true) => AvailabilityTier::Serving,
                 (true, false) => AvailabilityTier::Doubtful,
                 (false, _) => AvailabilityTier::Suspected,

@@ -1,14 +1,21 @@
 //! Streams an object to a client, tracking the offset so that the stream can resume on another replica after a failure.
+//!
+//! A late replica is left as a late holder of a fragment is: only for one that has kept no read of this process waiting
+//! lately, and only once that one has delivered. If all replicas are late, the download stays where it is.
 
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt};
+use holdfast_fragments::assemble;
 use holdfast_wire::bucket::ReadMode;
 use holdfast_wire::error::CallError;
-use holdfast_wire::id::{NodeId, Seq};
+use holdfast_wire::id::{GroupId, NodeId, Seq};
+use holdfast_wire::pressure::PROGRESS_TIMEOUT;
 use holdfast_wire::request::{Freshness, GetObject, Read, ReadRequest, Request, Response};
 use holdfast_wire::service::Body;
 use tokio::time::{Instant, timeout};
@@ -16,12 +23,25 @@ use tokio::time::{Instant, timeout};
 use super::core::{LatencyClass, RouterCore};
 use super::metrics;
 use super::query::{ReplicaQuery, ReplicaResponse};
-use crate::membership::OpenCall;
+use crate::balance;
+use crate::membership::{NodeLink, OpenCall};
 
-/// A replica that sends no data for this long, while data is being requested, has failed.
+/// A replica that sends no data for this long, while data is being requested, has failed unless all are overloaded.
 const STALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum number of times that one stream is resumed.
 const CONTINUATIONS_MAX: u32 = 8;
+
+/// A replica is late if it keeps a download waiting for this long within [`PACE_BYTES`].
+const LATE_AFTER: Duration = Duration::from_millis(400);
+const PACE_BYTES: u64 = 1 << 20;
+
+/// The response that a download is reading.
+pub(super) struct BodySource {
+    pub body: Body,
+    pub open: OpenCall,
+    /// Whether it is gathered from fragments, whose assembler replaces late holders itself.
+    pub is_gathered: bool,
+}
 
 /// The remaining bytes of one object version.
 pub(super) struct ResumableBody {
@@ -35,26 +55,38 @@ pub(super) struct ResumableBody {
     /// The offset of the next byte in the stored data.
     next: u64,
     left: u64,
-    body: Body,
-    open: OpenCall,
-    /// Replicas that have failed.
+    source: BodySource,
+    /// The time spent waiting for the current [`PACE_BYTES`].
+    waited: Duration,
+    /// Replicas that have failed, or were left because they were late.
     failed: Vec<NodeId>,
     continuations: u32,
 }
 
 impl ResumableBody {
-    /// Wraps `body`, which carries `range` (offset, length) of the stored data of version `seq`.
+    /// Wraps `source`, which carries `range` (offset, length) of the stored data of version `seq`.
     pub fn new(
         core: Arc<RouterCore>,
         point: u64,
         (seq, seen): (Seq, Seq),
         get: GetObject,
         range: (u64, u64),
-        body: Body,
-        open: OpenCall,
+        source: BodySource,
     ) -> Self {
         let (next, left) = range;
-        Self { core, get, point, seq, seen, next, left, body, open, failed: Vec::new(), continuations: 0 }
+        Self {
+            core,
+            get,
+            point,
+            seq,
+            seen,
+            next,
+            left,
+            source,
+            waited: Duration::ZERO,
+            failed: Vec::new(),
+            continuations: 0,
+        }
     }
 
     /// Yields exactly the bytes of the range, or an error.
@@ -74,12 +106,15 @@ impl ResumableBody {
         loop {
             if self.left == 0 {
                 // Reading the end of the stream, if it has arrived, returns the connection to the pool.
-                let _ = self.body.stream.next().now_or_never();
+                let _ = self.source.body.stream.next().now_or_never();
                 return None;
             }
-            let failure = match timeout(STALL_TIMEOUT, self.body.stream.next()).await {
+            let failure = match self.receive().await {
                 Ok(Some(Ok(chunk))) if chunk.is_empty() => continue,
                 Ok(Some(Ok(chunk))) if chunk.len() as u64 <= self.left => {
+                    if self.next % PACE_BYTES + chunk.len() as u64 >= PACE_BYTES {
+                        self.waited = Duration::ZERO;
+                    }
                     self.next += chunk.len() as u64;
                     self.left -= chunk.len() as u64;
                     return Some(Ok(chunk));
@@ -87,13 +122,85 @@ impl ResumableBody {
                 Ok(Some(Ok(_))) => CallError::Malformed { reason: "received more bytes than expected".to_owned() },
                 Ok(Some(Err(error))) => error,
                 Ok(None) => CallError::Unknown { reason: "the object stream ended early".to_owned() },
-                Err(_) => CallError::Unknown { reason: format!("no data received for {STALL_TIMEOUT:?}") },
+                Err(silence) => CallError::Unknown { reason: format!("no data received for {silence:?}") },
             };
-            tracing::debug!(node = %self.open.node(), %failure, left = self.left, "object stream was interrupted");
+            tracing::debug!(node = %self.source.open.node(), %failure, left = self.left, "object stream was interrupted");
             if let Err(error) = Box::pin(self.resume_from_other_replica(failure)).await {
                 tracing::warn!(%error, left = self.left, "failed to resume an object stream; aborting the download");
                 return Some(Err(error));
             }
+        }
+    }
+
+    /// The next item of the source, which is replaced if it is late. The error is the duration of a stall.
+    async fn receive(&mut self) -> Result<Option<Result<Bytes, CallError>>, Duration> {
+        if let Poll::Ready(item) = poll_fn(|cx| Poll::Ready(self.source.body.stream.poll_next_unpin(cx))).await {
+            return Ok(item);
+        }
+
+        let silent_since = Instant::now();
+        loop {
+            let began = Instant::now();
+            if self.waited < LATE_AFTER
+                && let Ok(item) = timeout(LATE_AFTER - self.waited, self.source.body.stream.next()).await
+            {
+                self.waited += began.elapsed();
+                return Ok(item);
+            }
+
+            self.waited = Duration::ZERO;
+            let silence = silent_since.elapsed();
+            if self.has_stalled(silence) {
+                return Err(silence);
+            }
+            if let Some((group, link)) = self.substitute() {
+                Box::pin(self.try_substitute(group, link)).await;
+            }
+        }
+    }
+
+    fn has_stalled(&self, silence: Duration) -> bool {
+        let is_overloaded =
+            self.core.view().has_no_prompter_replica(self.seen.group, self.source.open.node(), Instant::now());
+        silence >= if is_overloaded { PROGRESS_TIMEOUT } else { STALL_TIMEOUT }
+    }
+
+    /// Marks the source as late, and chooses a replica that is not.
+    fn substitute(&self) -> Option<(GroupId, Arc<NodeLink>)> {
+        if self.source.is_gathered {
+            return None;
+        }
+        let view = self.core.view();
+        view.link(self.source.open.node())?.holder.mark_late();
+
+        let group = view.shard_of(self.point)?;
+        let mut spares: Vec<_> = view.prompt_replicas(group, &self.failed, Instant::now()).collect();
+        spares.retain(|spare| view.link(spare.node).is_some_and(|link| !link.holder.is_late()));
+        let chosen = spares[balance::choose(&spares, self.core.next_random())?];
+        Some((group, view.link(chosen.node)?.clone()))
+    }
+
+    /// Continues on `link` if its first bytes come in time. The present source stays open meanwhile, and reads ahead.
+    async fn try_substitute(&mut self, group: GroupId, link: Arc<NodeLink>) {
+        let read = Read::Get(self.get.clone().resumed(self.seq, self.next, self.left));
+        let request = request(group, self.seen, read, LATE_AFTER.as_millis() as u32);
+        let core = self.core.clone();
+        let start = async {
+            let (response, body, open) = core.call(&link, request, Body::empty(), LATE_AFTER).await?;
+            let body = Body { len: body.len, stream: assemble::started(body.stream).await? };
+            Ok::<_, CallError>((response, BodySource { body, open, is_gathered: false }))
+        };
+
+        let started = timeout(LATE_AFTER, start).await;
+        match started {
+            Ok(Ok((response, source))) if self.is_continued_by(&response) => {
+                tracing::debug!(from = %self.source.open.node(), to = %link.node, "a download left a late replica");
+                metrics::count(&core.metrics.continuations);
+                self.failed.push(self.source.open.node());
+                self.source = source;
+            }
+            Ok(Ok(_)) => self.failed.push(link.node),
+            Ok(Err(_)) | Err(_) => link.holder.mark_late(),
         }
     }
 
@@ -104,7 +211,7 @@ impl ResumableBody {
         }
         self.continuations += 1;
         metrics::count(&self.core.metrics.continuations);
-        self.failed.push(self.open.node());
+        self.failed.push(self.source.open.node());
 
         let get = self.get.clone().resumed(self.seq, self.next, self.left);
         let deadline = self.core.deadline();
@@ -114,17 +221,18 @@ impl ResumableBody {
             asked = self.ask(Read::Get(get), deadline).await?;
         }
 
-        match asked.response {
-            Response::Object { object, range, .. }
-                if object.summary.seq == self.seq && range == (self.next, self.left) =>
-            {
-                self.body = asked.body;
-                self.open = asked.open;
-                Ok(())
-            }
-            // The version has since been removed for good, so the remaining bytes are gone.
-            _ => Err(failure),
+        // Otherwise the version has since been removed for good, so the remaining bytes are gone.
+        if !self.is_continued_by(&asked.response) {
+            return Err(failure);
         }
+        self.source = BodySource { body: asked.body, open: asked.open, is_gathered: asked.is_gathered };
+        self.waited = Duration::ZERO;
+        Ok(())
+    }
+
+    fn is_continued_by(&self, response: &Response) -> bool {
+        matches!(response, Response::Object { object, range, .. }
+            if object.summary.seq == self.seq && *range == (self.next, self.left))
     }
 
     async fn ask(&mut self, read: Read, deadline: Instant) -> Result<ReplicaResponse, CallError> {
@@ -132,22 +240,18 @@ impl ResumableBody {
         let seen = self.seen;
         let ask = ReplicaQuery {
             group: &|view| view.shard_of(point),
-            request: &|group, deadline_ms| {
-                // Any replica that has come as far has the version, unless it has been deleted everywhere.
-                let here = group == seen.group;
-                let freshness = if here { Freshness::AtLeast(seen.index) } else { Freshness::Mode(ReadMode::Strong) };
-                Request::Read(ReadRequest {
-                    group,
-                    freshness,
-                    deadline_ms,
-                    read: read.clone(),
-                    range: Default::default(),
-                })
-            },
+            request: &|group, deadline_ms| request(group, seen, read.clone(), deadline_ms),
             pace: LatencyClass::Object,
             avoid: &self.failed,
             deadline,
         };
         self.core.ask(ask).await.map_err(|error| CallError::Unknown { reason: error.to_string() })
     }
+}
+
+fn request(group: GroupId, seen: Seq, read: Read, deadline_ms: u32) -> Request {
+    // Any replica that has come as far has the version, unless it has been deleted everywhere.
+    let freshness =
+        if group == seen.group { Freshness::AtLeast(seen.index) } else { Freshness::Mode(ReadMode::Strong) };
+    Request::Read(ReadRequest { group, freshness, deadline_ms, read, range: Default::default() })
 }

@@ -16,7 +16,7 @@ use holdfast_wire::format::GATHER_FORMAT;
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use holdfast_wire::request::{GetObject, PlannedRun, Read, ReadPlan, Request, Response};
 use holdfast_wire::service::Body;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::core::RouterCore;
@@ -56,16 +56,19 @@ impl RouterCore {
         let planner = asked.open.node();
         let read = GatheredRead { core: self.clone(), point, group: asked.group, planner, seats };
 
-        match Box::pin(timeout(self.options.attempt, assemble::started(read.into_stream(runs)))).await {
-            Ok(Ok(stream)) => {
-                asked.body = Body { len: None, stream };
-                true
-            }
-            Ok(Err(_)) | Err(_) => {
-                tracing::debug!(group = %asked.group, "failed to gather a body; asking a replica to assemble it");
-                false
-            }
-        }
+        let started = tokio::select! {
+            biased;
+            started = Box::pin(assemble::started(read.into_stream(runs))) => started.ok(),
+            () = self.until_stalled(asked.group, planner, self.options.attempt) => None,
+        };
+        let Some(stream) = started else {
+            tracing::debug!(group = %asked.group, "failed to gather a body; asking a replica to assemble it");
+            return false;
+        };
+
+        asked.body = Body { len: None, stream };
+        asked.is_gathered = true;
+        true
     }
 }
 

@@ -28,6 +28,7 @@ mod metrics;
 mod migration;
 mod node_list;
 mod progress;
+mod patience;
 mod query;
 mod read;
 mod replication;

@@ -10,7 +10,6 @@ use futures::future::try_join_all;
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::placement::HashRange;
 use holdfast_wire::request::{ListShards, ListedShard, Read, Request, Response};
-use holdfast_wire::service::Body;
 use tokio::time::{Instant, sleep};
 
 use super::core::{LatencyClass, RouterCore};
@@ -70,7 +69,7 @@ impl RouterCore {
                 metrics::count(&self.metrics.retries);
                 return one_by_one.await;
             }
-            () = self.until_overdue(link.node) => {}
+            () = self.until_overdue(link.node, &shards) => {}
         }
         tokio::select! {
             biased;
@@ -92,13 +91,14 @@ impl RouterCore {
         self.budget.lock().earn();
 
         let started = Instant::now();
-        let within = self.options.attempt.min(deadline.saturating_duration_since(started));
+        let (first_shard, _) = *shards.first()?;
+        let within = self.read_timeout(first_shard, link.node, started, deadline);
         let shards = shards
             .iter()
             .map(|&(group, range)| ListedShard { group, freshness: freshness(modes, group), range })
             .collect();
         let request = ListShards { shards, deadline_ms: within.as_millis() as u32, read: read.clone() };
-        match self.call(link, Request::ListShards(request), Body::empty(), within).await {
+        match self.call_reader(first_shard, link, Request::ListShards(request), within).await {
             Ok((response, ..)) => {
                 self.observe(LatencyClass::NodePage, started.elapsed());
                 Some(response)
@@ -111,13 +111,15 @@ impl RouterCore {
     }
 
     /// Resolves when a node is slow and the budget allows a hedge, or when it is down.
-    async fn until_overdue(&self, node: NodeId) {
+    async fn until_overdue(&self, node: NodeId, shards: &[(GroupId, HashRange)]) {
         sleep(self.pace(LatencyClass::NodePage).hedge_after()).await;
         loop {
             if !self.view().node(node).is_some_and(|node| node.alive(Instant::now())) {
                 return metrics::count(&self.metrics.retries);
             }
-            if self.budget.lock().spend() {
+            let is_useless =
+                shards.iter().any(|(group, _)| self.view().has_no_prompter_replica(*group, node, Instant::now()));
+            if !is_useless && self.budget.lock().spend() {
                 return metrics::count(&self.metrics.hedges);
             }
             sleep(POLL_INTERVAL).await;

@@ -44,6 +44,8 @@ pub(super) struct ReplicaResponse {
     pub body: Body,
     /// Keeps the call counted as in flight while the body is read.
     pub open: OpenCall,
+    /// Whether the body comes from the holders of its fragments instead of the replica that responded.
+    pub is_gathered: bool,
 }
 
 struct ReadAttempt {
@@ -106,7 +108,7 @@ impl RouterCore {
                     if hedge {
                         metrics::count(&self.metrics.hedges_won);
                     }
-                    return Ok(ReplicaResponse { group, response, body, open });
+                    return Ok(ReplicaResponse { group, response, body, open, is_gathered: false });
                 }
                 Some(ReadAttempt { group, link, result: Err(error), .. }) => {
                     tracing::debug!(%group, node = %link.node, %error, "request to a replica failed");
@@ -122,7 +124,7 @@ impl RouterCore {
                     let node = latest.as_ref().map(|link| link.node);
                     let silent = node.and_then(|node| self.view().node(node).map(|n| !n.alive(Instant::now())));
                     let replace = silent == Some(true);
-                    if !replace && (hedged || !self.budget.lock().spend()) {
+                    if !replace && (hedged || self.is_hedge_useless(&ask, node) || !self.budget.lock().spend()) {
                         continue;
                     }
                     if let Some((group, link)) = self.next_replica(&ask, &tried) {
@@ -141,6 +143,13 @@ impl RouterCore {
         }
     }
 
+    fn is_hedge_useless(&self, ask: &ReplicaQuery<'_>, awaited: Option<NodeId>) -> bool {
+        let view = self.view();
+        (ask.group)(&view)
+            .zip(awaited)
+            .is_some_and(|(group, node)| view.has_no_prompter_replica(group, node, Instant::now()))
+    }
+
     fn next_replica(&self, ask: &ReplicaQuery<'_>, tried: &[NodeId]) -> Option<(GroupId, Arc<NodeLink>)> {
         let view = self.view();
         let group = (ask.group)(&view)?;
@@ -157,11 +166,11 @@ impl RouterCore {
         hedge: bool,
     ) -> impl Future<Output = ReadAttempt> + Send + use<> {
         let started = Instant::now();
-        let within = self.options.attempt.min(ask.deadline.saturating_duration_since(started));
+        let within = self.read_timeout(group, link.node, started, ask.deadline);
         let request = (ask.request)(group, within.as_millis() as u32);
         let core = self.clone();
         async move {
-            let result = core.call(&link, request, Body::empty(), within).await;
+            let result = core.call_reader(group, &link, request, within).await;
             ReadAttempt { link, group, started, hedge, result }
         }
     }

@@ -10,7 +10,7 @@ use holdfast_wire::object::{Part, Upload};
 use holdfast_wire::request::{Freshness, GetObject, NotRead, RangeSpec, Read, ReadRequest, Request, Response};
 use tokio::time::Instant;
 
-use super::body::ResumableBody;
+use super::body::{BodySource, ResumableBody};
 use super::core::{LatencyClass, RouterCore};
 use super::query::{ReplicaQuery, ReplicaResponse};
 use super::write::point_of;
@@ -117,8 +117,8 @@ impl Router {
                         RangeSpec::Stored { .. } => range,
                         _ => encryption::stored_range(&object, range),
                     };
-                    ResumableBody::new(core.clone(), point, (seq, seen), read, stored, asked.body, asked.open)
-                        .into_stream()
+                    let source = BodySource { body: asked.body, open: asked.open, is_gathered: asked.is_gathered };
+                    ResumableBody::new(core.clone(), point, (seq, seen), read, stored, source).into_stream()
                 };
                 Ok(FetchedObject { object: *object, range, seen, delivery: delivery.0, body })
             }

@@ -61,7 +61,7 @@ pub async fn fetch_from_any(
 /// only the shard's parent), and nodes that were removed from the cluster and therefore send no heartbeats. A restart
 /// forgets the removed nodes, so configured `peers` that are not members are included too.
 ///
-/// The blob's ID selects the first member, so that all of them share the reads of a rebuild.
+/// The blob's ID selects the first member, so that all of them share the reads of a rebuild. A slow one is the last.
 pub fn sources(custody: &Custody, BlobQuery { group, blob }: BlobQuery) -> Vec<PeerTarget> {
     let (members, layout) = (custody.member.peers_in(group), custody.member.layout());
     let removed = |node: NodeId| layout.nodes.iter().all(|listed| listed.id != node);
@@ -70,6 +70,8 @@ pub fn sources(custody: &Custody, BlobQuery { group, blob }: BlobQuery) -> Vec<P
     nodes.sort_by_cached_key(|node| (!members.contains(node), removed(*node)));
     let live_members = nodes.partition_point(|node| members.contains(node));
     nodes[..live_members].rotate_left(blob.0.checked_rem(live_members as u128).unwrap_or(0) as usize);
+    let view = custody.member.view();
+    nodes[..live_members].sort_by_key(|node| view.node(*node).is_some_and(|node| node.is_slow_source()));
     let mut sources: Vec<PeerTarget> =
         nodes.into_iter().filter_map(|node| custody.member.peers().target(node)).collect();
     for (name, address) in custody.member.configured_peers() {

@@ -1,7 +1,10 @@
 //! The conditions that workers detect and heartbeats report, and the node's fatal error.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 
+use holdfast_cluster::shortage::RESOURCES;
+use holdfast_wire::pressure::{Resource, Waits};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -19,7 +22,9 @@ pub struct NodeHealth {
     disk_full: AtomicBool,
     disk_error: Mutex<Option<String>>,
     vanished_file: Mutex<Option<String>>,
-    slow_sync_us: AtomicU64,
+    /// The resources that are slow, with the wait for each in milliseconds.
+    slow: Mutex<BTreeMap<Resource, u32>>,
+    waits: Mutex<Waits>,
 }
 
 impl NodeHealth {
@@ -98,12 +103,36 @@ impl NodeHealth {
         self.notify_peers();
     }
 
-    /// The 99th percentile of log sync times in microseconds while the disk is slow, and 0 otherwise.
-    pub fn slow_sync_us(&self) -> u64 {
-        self.slow_sync_us.load(Ordering::Relaxed)
+    /// The resource that makes this node much slower than its peers. Slow reads come last, because they alone do not
+    /// keep uploads away.
+    pub fn slow_resource(&self) -> Option<Resource> {
+        let slow = self.slow.lock();
+        let resources = RESOURCES.into_iter().filter(|resource| slow.contains_key(resource));
+        resources.min_by_key(|resource| *resource == Resource::DiskReads)
     }
 
-    pub fn set_slow_sync_us(&self, p99_us: u64) {
-        self.slow_sync_us.store(p99_us, Ordering::Relaxed);
+    /// The wait for a write or sync in microseconds while those are slow, and 0 otherwise.
+    pub fn slow_sync_us(&self) -> u64 {
+        self.slow.lock().get(&Resource::DiskWrites).map_or(0, |wait_ms| u64::from(*wait_ms) * 1000)
+    }
+
+    /// Records the wait for a slow resource, or `None` if it is not slow. Returns whether the verdict has changed.
+    pub fn set_slow(&self, resource: Resource, wait_ms: Option<u32>) -> bool {
+        let has_changed = match wait_ms {
+            Some(wait_ms) => self.slow.lock().insert(resource, wait_ms).is_none(),
+            None => self.slow.lock().remove(&resource).is_some(),
+        };
+        if has_changed {
+            self.notify_peers();
+        }
+        has_changed
+    }
+
+    pub fn waits(&self) -> Waits {
+        *self.waits.lock()
+    }
+
+    pub fn edit_waits(&self, edit: impl FnOnce(&mut Waits)) {
+        edit(&mut self.waits.lock());
     }
 }

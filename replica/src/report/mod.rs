@@ -128,7 +128,7 @@ impl Reporter {
         (layout.version == 0).then(|| "the cluster's layout is not known yet".to_owned())
     }
 
-    /// The log's sync time in microseconds: the mean, or the 99th percentile while the disk is slow.
+    /// The log's sync time in microseconds: the mean, or the wait for a slow disk. Older releases act on it.
     fn sync_us(&self) -> u32 {
         u32::try_from(self.log.stats().sync_micros.max(self.health.slow_sync_us())).unwrap_or(u32::MAX)
     }

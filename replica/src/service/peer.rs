@@ -53,6 +53,7 @@ use crate::raft::message::{
     APPEND, Append, Appended, LeadershipTransfer, ROUND, RoundRequest, RoundResponse, SNAPSHOT, TRANSFER, VOTE,
     VoteQuery,
 };
+use crate::task::slow_node::{disk_test, link_test};
 
 /// The maximum size of a batch of entries, in bytes.
 const ENTRIES_MAX: usize = 64 << 20;
@@ -255,6 +256,13 @@ pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> 
             }
         }
         .boxed(),
+        disk_test::PATH => {
+            async move { Ok((encode(&disk_test::run(&handler.reporter, decode(&head)?).await), Body::empty())) }.boxed()
+        }
+        link_test::PATH => {
+            async move { Ok((encode(&link_test::run(&handler.member, decode(&head)?).await), Body::empty())) }.boxed()
+        }
+        link_test::ECHO => link_test::serve_echo(payload).boxed(),
         LEASE => async move {
             handler.custody.leases.grant(decode(&head)?);
             Ok((encode(&()), Body::empty()))

@@ -92,7 +92,8 @@ pub async fn transfer_all(member: &Member, avoided: &[NodeId]) {
         let voters = group.status().voters;
         let deadline = Instant::now() + Duration::from_millis(1500);
         let ready = |voter: &&NodeId| member.peer(**voter).is_some_and(|heartbeat| heartbeat.not_ready.is_none());
-        let alive = voters.iter().filter(ready).min_by_key(|voter| avoided.contains(voter));
+        let is_slow = |voter: NodeId| member.view().slow_resource(voter, Instant::now()).is_some();
+        let alive = voters.iter().filter(ready).min_by_key(|voter| (avoided.contains(voter), is_slow(**voter)));
         let alive = alive.or_else(|| voters.iter().find(|voter| member.peer(**voter).is_some()));
         if let Some(to) = alive
             && let Err(error) = group.transfer(*to, deadline).await

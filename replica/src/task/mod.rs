@@ -21,7 +21,7 @@
 //! | `root` | Interrupted bucket operations complete, and the layout has the nodes' addresses. |
 //! | `scrub` | All stored data is verified periodically. |
 //! | `setbacks` | Histories record when the clock was set back. |
-//! | `slow_disk` | A node whose disk is slow leads no group. |
+//! | `slow_node` | A node whose disk, link or CPU is slow leads no group. |
 //! | `split` | Planned shard splits are prepared and completed. |
 //! | `sweep` | The index holds no obsolete rows. |
 //! | `trim` | The log holds only what followers may still need. |
@@ -55,7 +55,7 @@ pub(crate) mod requests;
 pub(crate) mod root;
 pub(crate) mod scrub;
 pub(crate) mod setbacks;
-pub(crate) mod slow_disk;
+pub(crate) mod slow_node;
 pub(crate) mod split;
 pub(crate) mod sweep;
 pub(crate) mod trim;

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_cluster::shortage::is_strained;
 use holdfast_cluster::worker::{Activity, Next, Worker};
 use holdfast_wire::balance::{
     Balance, FailureDomain, GroupFigures, MoveKind, MoveReason, NodeFigures, PlacementObstacle,
@@ -21,7 +22,6 @@ use super::balancing::Balancing;
 use super::leader_transfer::is_full;
 use super::members::is_whole;
 use super::moves::{carry_out, is_unchanged};
-use super::slow_disk::SLOW_MEAN_US;
 use super::split::{SplitCandidates, SplitSchedule, Splitting};
 use crate::blob::BlobStore;
 use crate::coordinator::{Coordinator, propose, voters};
@@ -349,7 +349,7 @@ impl PlannerHistory {
         let density = index_density(nodes);
         let reports = nodes.iter().map(|(heartbeat, figures)| {
             let load = &heartbeat.load;
-            let slow = u64::from(load.sync_us) >= SLOW_MEAN_US;
+            let slow = is_strained(load);
             let full = heartbeat.full || is_full(blobs, load);
             NodeReport {
                 node: heartbeat.node.id,

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU32, AtomicUsize};
 
 use crossbeam_utils::CachePadded;
 
-/// The age at which a call makes its disk slow.
+/// The age at which a call makes its disk stalled.
 const STALLED_TICKS: u32 = 3;
 /// The age at which a call makes its disk hung.
 pub const HUNG_TICKS: u32 = 30;

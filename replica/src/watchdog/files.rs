@@ -15,6 +15,18 @@ impl WatchedDisk {
         let _call = self.calls.enter();
         blocking(call)
     }
+
+    fn read<T>(&self, len: usize, call: impl FnOnce() -> T) -> T {
+        self.call(|| self.reads.time(1, len, call))
+    }
+
+    fn write<T>(&self, len: usize, call: impl FnOnce() -> T) -> T {
+        self.call(|| self.writes.time(0, len, call))
+    }
+
+    fn sync<T>(&self, call: impl FnOnce() -> T) -> T {
+        self.call(|| self.writes.time(1, 0, call))
+    }
 }
 
 pub struct WatchedFiles {
@@ -101,7 +113,8 @@ impl Files for WatchedFiles {
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
-        self.call(path, || self.inner.sync_dir(path))
+        let Some(disk) = self.watchdog.disk_of(path) else { return self.inner.sync_dir(path) };
+        disk.sync(|| self.inner.sync_dir(path))
     }
 
     fn sync_tree(&self, path: &Path) -> io::Result<()> {
@@ -141,7 +154,7 @@ struct WatchedFile {
 
 impl File for WatchedFile {
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
-        self.disk.call(|| self.inner.read_at(buffer, offset))
+        self.disk.read(buffer.len(), || self.inner.read_at(buffer, offset))
     }
 
     fn read_cached_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
@@ -149,27 +162,27 @@ impl File for WatchedFile {
     }
 
     fn read_direct_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
-        self.disk.call(|| self.inner.read_direct_at(buffer, offset))
+        self.disk.read(buffer.len(), || self.inner.read_direct_at(buffer, offset))
     }
 
     fn write_all_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
-        self.disk.call(|| self.inner.write_all_at(bytes, offset))
+        self.disk.write(bytes.len(), || self.inner.write_all_at(bytes, offset))
     }
 
     fn write_direct_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
-        self.disk.call(|| self.inner.write_direct_at(bytes, offset))
+        self.disk.write(bytes.len(), || self.inner.write_direct_at(bytes, offset))
     }
 
     fn write_runs_at(&self, runs: &[&[u8]], offset: u64) -> io::Result<()> {
-        self.disk.call(|| self.inner.write_runs_at(runs, offset))
+        self.disk.write(runs.iter().map(|run| run.len()).sum(), || self.inner.write_runs_at(runs, offset))
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.disk.call(|| self.inner.sync_data())
+        self.disk.sync(|| self.inner.sync_data())
     }
 
     fn start_writeback(&self, offset: u64, len: u64) -> io::Result<()> {
-        self.disk.call(|| self.inner.start_writeback(offset, len))
+        self.disk.write(0, || self.inner.start_writeback(offset, len))
     }
 
     fn forget_cached(&self) -> io::Result<()> {

@@ -4,10 +4,13 @@
 //! The watchdog looks at the counts once per tick, and never touches a disk itself. It counts ticks instead of reading
 //! a clock, so that a process that was paused does not blame its disk. A call cannot be cancelled, so `workers` and
 //! `space` keep the runtime going while some never return.
+//!
+//! It also measures the waits for the disks ([`meter`]) and for a processor, by which a slow node is recognized.
 
 mod calls;
 mod engine;
 mod files;
+mod meter;
 mod probe;
 mod space;
 #[cfg(test)]
@@ -21,17 +24,34 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use holdfast_wire::heartbeat::DISK_HUNG;
+use tokio::time::Instant;
 
 use self::calls::{HUNG_TICKS, PendingCalls};
 use self::engine::WatchedEngine;
 use self::files::WatchedFiles;
+use self::meter::CallMeter;
 use self::probe::DiskProbe;
 use self::workers::WorkerReserve;
 use crate::file::Files;
 use crate::index::engine::Engine;
 
+pub use self::meter::CallSample;
+pub(crate) use self::probe::unnamed_file;
+
 /// A disk that leaves a call unanswered for this long is hung. The kernel gives up on a SCSI command after as long.
 pub const HUNG_AFTER: Duration = Duration::from_secs(30);
+
+/// The thread sleeps this often in a tick. The sleeps are no multiple of the 100 ms in which a CPU quota is renewed.
+const SLEEPS_PER_TICK: u32 = 8;
+
+/// The calls to a disk since the last sample.
+#[derive(Clone, Copy, Debug)]
+pub struct DiskSample {
+    pub writes: CallSample,
+    pub reads: CallSample,
+    /// The age of a call of any kind that has been pending for some seconds, or zero.
+    pub stall: Duration,
+}
 
 /// A directory on one of a node's disks.
 pub struct WatchedDisk {
@@ -39,13 +59,22 @@ pub struct WatchedDisk {
     name: String,
     dir: PathBuf,
     calls: PendingCalls,
+    writes: CallMeter,
+    reads: CallMeter,
     probe: Option<DiskProbe>,
 }
 
 impl WatchedDisk {
     /// A disk that the node writes to regularly, even while it is idle.
     pub fn new(name: String, dir: &Path) -> Self {
-        Self { name, dir: dir.to_owned(), calls: PendingCalls::default(), probe: None }
+        Self {
+            name,
+            dir: dir.to_owned(),
+            calls: PendingCalls::default(),
+            writes: CallMeter::default(),
+            reads: CallMeter::default(),
+            probe: None,
+        }
     }
 
     /// A disk that gets test writes. They are named after `node`, because nodes may share the directory.
@@ -63,6 +92,7 @@ pub struct DiskWatchdog {
     hung_after: Duration,
     /// The ticks that have found a pending call.
     busy_ticks: AtomicU32,
+    cpu_wait_us: AtomicU32,
 }
 
 impl DiskWatchdog {
@@ -75,6 +105,7 @@ impl DiskWatchdog {
             workers: WorkerReserve::default(),
             hung_after,
             busy_ticks: AtomicU32::new(0),
+            cpu_wait_us: AtomicU32::new(0),
         })
     }
 
@@ -94,8 +125,9 @@ impl DiskWatchdog {
         let interval = self.tick_interval();
         let run = move || {
             loop {
-                std::thread::sleep(interval);
+                let cpu_wait = sleep_in_steps(interval);
                 let Some(watchdog) = watchdog.upgrade() else { return };
+                watchdog.cpu_wait_us.store(cpu_wait.as_micros() as u32, Ordering::Relaxed);
                 report(&watchdog);
                 watchdog.tick();
             }
@@ -116,7 +148,7 @@ impl DiskWatchdog {
 
     /// Makes the test writes on this thread.
     pub fn probe_now(&self) -> Result<(), String> {
-        self.disks.iter().flat_map(|disk| &disk.probe).for_each(DiskProbe::run);
+        self.disks.iter().for_each(|disk| probe::run(disk));
         self.failure().map_or(Ok(()), Err)
     }
 
@@ -161,6 +193,26 @@ impl DiskWatchdog {
         self.tick_interval() * self.busy_ticks.load(Ordering::Relaxed)
     }
 
+    /// Samples the disk of the log, and then that of the blobs if it is another. Only one task may call this.
+    pub fn take_samples(&self) -> Vec<DiskSample> {
+        let sample = |disk: &Arc<WatchedDisk>| DiskSample {
+            writes: disk.writes.take(),
+            reads: disk.reads.take(),
+            stall: self.tick_interval() * disk.calls.stalled_ticks().unwrap_or(0),
+        };
+        self.disks.iter().map(sample).collect()
+    }
+
+    /// How late the watchdog's thread woke up during the last tick, on average. No disk or busy task delays it.
+    pub fn cpu_wait(&self) -> Duration {
+        Duration::from_micros(self.cpu_wait_us.load(Ordering::Relaxed).into())
+    }
+
+    /// A directory on the disk of the blobs, or on that of the log.
+    pub fn dir(&self, of_blobs: bool) -> &Path {
+        &self.disks[if of_blobs { self.disks.len() - 1 } else { 0 }].dir
+    }
+
     fn all_calls(&self) -> impl Iterator<Item = (&str, &PendingCalls)> {
         let files = self.disks.iter().map(|disk| (&disk.name[..], &disk.calls));
         [(&self.disks[0].name[..], &self.index_reads)].into_iter().chain(files)
@@ -191,4 +243,18 @@ impl DiskWatchdog {
             Some(_) | None => {}
         }
     }
+}
+
+/// Sleeps for about `interval`, and returns the mean delay of its wake-ups. A pause of the process counts as one step.
+fn sleep_in_steps(interval: Duration) -> Duration {
+    let step = interval / SLEEPS_PER_TICK;
+    let mut steps = 0;
+    let mut delays = Duration::ZERO;
+    while steps == 0 || step * steps + delays + step / 2 < interval {
+        let began = Instant::now();
+        std::thread::sleep(step);
+        delays += began.elapsed().saturating_sub(step).min(step);
+        steps += 1;
+    }
+    delays / steps
 }

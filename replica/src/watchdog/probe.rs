@@ -1,7 +1,7 @@
 //! Syncs one block at intervals and reads it back, so that a dead or hung disk is noticed while its node is idle.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicU32};
 use std::sync::{Arc, OnceLock};
@@ -36,10 +36,25 @@ pub fn start_if_due(disk: &Arc<WatchedDisk>) {
     let disk = disk.clone();
     let job = move || {
         let _call = disk.calls.resume(ticket);
-        disk.probe.iter().for_each(DiskProbe::run);
+        run(&disk);
     };
     // Polling once submits the job.
     probe.lane.run(job).now_or_never();
+}
+
+/// Probes a disk on this thread.
+pub fn run(disk: &WatchedDisk) {
+    disk.probe.iter().for_each(|probe| probe.run(disk));
+}
+
+/// Creates a file and removes its name. It reuses one that a crash has left behind.
+pub fn unnamed_file(files: &dyn Files, path: &Path) -> io::Result<Arc<dyn File>> {
+    let file = match files.open(path, OpenMode::Create) {
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => files.open(path, OpenMode::Write)?,
+        created => created?,
+    };
+    file::remove(files, path)?;
+    Ok(file)
 }
 
 impl DiskProbe {
@@ -59,25 +74,25 @@ impl DiskProbe {
         self.failure.get()
     }
 
-    pub fn run(&self) {
+    fn run(&self, disk: &WatchedDisk) {
         // A full disk works, and its node can still serve reads and deletes.
-        if let Some(error) = self.write_and_read().err().filter(|error| !file::is_shortage(error)) {
+        if let Some(error) = self.write_and_read(disk).err().filter(|error| !file::is_shortage(error)) {
             self.failure.get_or_init(|| error);
         }
         self.is_running.store(false, SeqCst);
     }
 
-    fn write_and_read(&self) -> io::Result<()> {
+    fn write_and_read(&self, disk: &WatchedDisk) -> io::Result<()> {
         let file = self.file()?;
         let mut memory = [0; 2 * ALIGNED];
         let start = memory.as_ptr().align_offset(ALIGNED);
         let block = &mut memory[start..][..ALIGNED];
 
         file.write_all_at(block, 0)?;
-        file.sync_data()?;
+        disk.writes.time(1, ALIGNED, || file.sync_data())?;
 
         // A read that fails has returned, and a node survives bad blocks.
-        if let Err(error) = file.read_direct_at(block, 0) {
+        if let Err(error) = disk.reads.time(1, ALIGNED, || file.read_direct_at(block, 0)) {
             tracing::warn!(path = %self.path.display(), %error, "a test read failed");
         }
         Ok(())
@@ -87,13 +102,7 @@ impl DiskProbe {
         if let Some(file) = self.file.get() {
             return Ok(file);
         }
-        let file = match self.files.open(&self.path, OpenMode::Create) {
-            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
-                self.files.open(&self.path, OpenMode::Write)?
-            }
-            created => created?,
-        };
-        file::remove(&*self.files, &self.path)?;
+        let file = unnamed_file(&*self.files, &self.path)?;
         Ok(self.file.get_or_init(|| file))
     }
 }

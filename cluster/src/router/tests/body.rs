@@ -6,6 +6,7 @@ use bytes::Bytes;
 use futures::{FutureExt, StreamExt};
 use holdfast_wire::condition::ReadCondition;
 use holdfast_wire::error::CallError;
+use holdfast_wire::pressure::{CallLoad, Pressure, Resource};
 use holdfast_wire::request::{Freshness, GetObject, RangeSpec, Read};
 use holdfast_wire::service::Body;
 
@@ -92,7 +93,7 @@ async fn bytes_that_break_off_go_on_from_another_replica() {
         let start = Instant::now();
         let (got, error) = bytes(bench.get().await).await;
         assert!(error.is_none() && got == content(0, SIZE), "{ends:?} {error:?}");
-        assert_eq!(start.elapsed().as_secs(), if matches!(ends, BodyEnding::Stalled) { 5 } else { 0 });
+        assert_eq!(start.elapsed().as_millis() / 100, if matches!(ends, BodyEnding::Stalled) { 4 } else { 0 });
         assert_eq!(bench.fleet.calls(), 2);
         assert_eq!(bench.router.metrics().continuations.load(Ordering::Relaxed), 1);
         let calls: Vec<_> = bench.fleet.nodes.iter().flat_map(|node| node.calls()).collect();
@@ -203,4 +204,74 @@ async fn a_reader_that_pauses_is_no_stall() {
         tokio::time::sleep(Duration::from_secs(30)).await;
     }
     assert_eq!((count as u64, bench.fleet.calls()), (SIZE, 1));
+}
+
+/// Serves the whole range, with a pause before the response and before each chunk.
+fn serve_slowly(request: &Request, response_ms: u64, chunk_ms: u64) -> ScriptedReply {
+    let ScriptedReply::Body(serve) = serve(request, SIZE, BodyEnding::Well) else { unreachable!() };
+    let pause = |ms| tokio::time::sleep(Duration::from_millis(ms));
+    ScriptedReply::Body(Box::new(move |body| {
+        async move {
+            pause(response_ms).await;
+            let (response, body) = serve(body).await?;
+            let stream = body.stream.then(move |chunk| pause(chunk_ms).map(move |()| chunk)).boxed();
+            Ok((response, Body { len: body.len, stream }))
+        }
+        .boxed()
+    }))
+}
+
+async fn report(bench: &Bench, nodes: &[u64], pressure: Pressure) {
+    for node in nodes {
+        bench.fleet.node(*node).load.lock().pressure = Some(pressure);
+    }
+    tokio::time::sleep(Duration::from_secs(1)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_download_leaves_a_replica_that_trickles() {
+    let bench = bench_of(FakeCluster::new(3, 1), Some(1)).await;
+    bench.fleet.script(|node, request| serve_slowly(request, 0, if node.0 == 1 { 150 } else { 0 }));
+    let (got, took) = timed(bytes(bench.get().await)).await;
+    assert_eq!(got, (content(0, SIZE), None));
+    assert!(took < Duration::from_millis(500), "{took:?}");
+    assert_eq!(bench.fleet.calls(), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_download_stays_if_all_replicas_are_late() {
+    let bench = bench(1).await;
+    bench.fleet.script(|_, request| serve_slowly(request, 0, 450));
+    for _ in 0..2 {
+        assert_eq!(bytes(bench.get().await).await, (content(0, SIZE), None));
+    }
+    assert_eq!(bench.fleet.calls(), 4, "only the first download tries the other two");
+    assert_eq!(bench.router.metrics().continuations.load(Ordering::Relaxed), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_read_waits_for_overloaded_replicas_and_is_sent_once() {
+    let bench = bench(1).await;
+    let mut pressure = Pressure::default();
+    pressure.waits.data_disk.reads = CallLoad { wait_ms: 3000, busy_ms: 1000, work: 500 };
+    report(&bench, &[1, 2, 3], pressure).await;
+
+    bench.fleet.script(|_, request| serve_slowly(request, 12_000, 7000));
+    assert_eq!(bytes(bench.get().await).await, (content(0, SIZE), None));
+    assert_eq!(bench.fleet.calls(), 1);
+
+    bench.fleet.script(|_, _| ScriptedReply::Never);
+    let (result, took) = timed(bench.get()).await;
+    assert!(result.is_err() && took < Duration::from_secs(21), "{took:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_replica_is_read_last_unless_the_gateway_shares_its_slow_link() {
+    for (resource, local_reads) in [(Resource::DiskReads, 0), (Resource::Cpu, 0), (Resource::Network, 1)] {
+        let bench = bench_of(FakeCluster::new(3, 1), Some(1)).await;
+        report(&bench, &[1], Pressure { slow: Some(resource), ..Pressure::default() }).await;
+        bench.fleet.script(|_, request| serve(request, SIZE, BodyEnding::Well));
+        bench.get().await.unwrap();
+        assert_eq!(bench.fleet.node(1).calls().len(), local_reads, "{resource:?}");
+    }
 }

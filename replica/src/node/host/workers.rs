@@ -27,7 +27,7 @@ use crate::task::root::RootWorker;
 use crate::task::scrub::ScrubWorker;
 use crate::task::scrub::handover::HandoverVerifier;
 use crate::task::setbacks::SetbackRecorder;
-use crate::task::slow_disk::SlowDiskMonitor;
+use crate::task::slow_node::{LinkMonitor, SlowNodeMonitor};
 use crate::task::split::{SplitDriver, SplitPreparer};
 use crate::task::sweep::IndexSweeper;
 use crate::task::trim::LogTrimmer;
@@ -124,9 +124,8 @@ impl Host {
             bytes_per_second: config.scrub_bytes_per_second,
         });
         workers.spawn(HandoverVerifier::new(custody(), hosted.engine.clone(), self.lane.clone()));
-        let transfers = self.slow_disk_transfers.clone();
-        let watchdog = handler.reporter.watchdog.clone();
-        workers.spawn(SlowDiskMonitor::new(member(), health(), handler.log.clone(), blobs(), watchdog, transfers));
+        workers.spawn(SlowNodeMonitor::new(handler.reporter.clone(), self.slow_disk_transfers.clone()));
+        workers.spawn(LinkMonitor::new(handler.reporter.clone()));
         workers.spawn(DiskFullMonitor::new(member(), health(), handler.log.clone(), blobs()));
         let initial = self.identity.founding.as_ref().map(|founding| (founding.layout.clone(), founding.replicas));
         workers.spawn(RootWorker::new(handler.coordinator.clone(), initial, hosted.layout_applied.clone()));

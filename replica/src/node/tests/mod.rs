@@ -44,6 +44,7 @@ mod salvaging;
 mod scale;
 mod scrubbing;
 mod seeding;
+mod slow_node;
 mod slow_syncs;
 mod splitting;
 mod uploads;

@@ -26,6 +26,8 @@ const LOCAL_TICKS: u32 = 16;
 const BUSY_TICKS: u32 = 60;
 /// After this many ticks without progress, another node is given up for the stripe. A local holder never is.
 const TIMEOUT_TICKS: u32 = 200;
+/// A holder that reports long waits gets this many times [`BUSY_TICKS`] and [`TIMEOUT_TICKS`].
+const STRAINED_FACTOR: u32 = 4;
 
 /// A file or a node that may have a copy or a fragment of a blob.
 pub struct BlobHolder {
@@ -36,6 +38,8 @@ pub struct BlobHolder {
     seat: Option<Seat>,
     /// Whether it is believed to be down, or failed when it was last asked.
     pub(super) doubtful: bool,
+    /// Whether its heartbeats report long waits.
+    is_strained: bool,
     /// An open stream, and the stripe before which it ends.
     stream: Option<(ShareStream, u64)>,
     attempt: StripeAttempt,
@@ -71,12 +75,25 @@ impl BlobHolder {
     }
 
     fn new(source: ShareSource, seat: Option<Seat>) -> Self {
-        Self { source, form: None, seat, doubtful: false, stream: None, attempt: StripeAttempt::default() }
+        Self {
+            source,
+            form: None,
+            seat,
+            doubtful: false,
+            is_strained: false,
+            stream: None,
+            attempt: StripeAttempt::default(),
+        }
     }
 
-    /// Makes this holder a last resort, because it is believed to be down.
+    /// Makes this holder a last resort, because it is believed to be down, or is slow.
     pub fn presumed_down(self) -> Self {
         Self { doubtful: true, ..self }
+    }
+
+    /// Makes a read wait longer for this holder, because it is alive and reports long waits.
+    pub fn strained(self) -> Self {
+        Self { is_strained: true, ..self }
     }
 
     /// Records what it has just reported to have, from which a read takes its code.
@@ -186,8 +203,9 @@ impl BlobHolder {
         self.source.mark_late();
 
         let usual_patience = if self.source.is_local() { LOCAL_TICKS } else { LATE_TICKS };
-        self.attempt.silent |= waited >= if has_substitute { usual_patience } else { BUSY_TICKS };
-        if waited >= TIMEOUT_TICKS && !self.source.is_local() {
+        let factor = if self.is_strained { STRAINED_FACTOR } else { 1 };
+        self.attempt.silent |= waited >= if has_substitute { usual_patience } else { BUSY_TICKS * factor };
+        if waited >= TIMEOUT_TICKS * factor && !self.source.is_local() {
             self.failed(true);
         }
     }

@@ -27,7 +27,7 @@ impl HolderLink {
         self.late_at.lock().is_some_and(|at| at.elapsed() < LATE_FOR)
     }
 
-    pub(super) fn mark_late(&self) {
+    pub fn mark_late(&self) {
         *self.late_at.lock() = Some(Instant::now());
     }
 }

@@ -10,6 +10,7 @@ use futures::{StreamExt, TryStreamExt};
 use holdfast_wire::erasure::{CodeWidth, Seat};
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId};
+use holdfast_wire::pressure::PROGRESS_TIMEOUT;
 
 use super::link::HolderLink;
 use super::local::LocalFile;
@@ -17,7 +18,7 @@ use super::outline::BlobOutline;
 use super::rpc::{self, FragmentRequest, FragmentSelection};
 use crate::content::BlockCutter;
 use crate::format::{self, BLOCK};
-use crate::peer::{self, PROGRESS_TIMEOUT};
+use crate::peer;
 use crate::{BlobForm, HeldBlob, fragment};
 
 type BlockStream = BoxStream<'static, Result<Bytes, CallError>>;
@@ -54,7 +55,7 @@ impl ShareSource {
             Self::File(file) => Ok((file.held().form, BlobOutline::of(id, &*file))),
             Self::Node(link, group) => {
                 let request = FragmentRequest { group, id, footer: true, blocks: None };
-                let (response, _) = rpc::request(&*link.service, request, PROGRESS_TIMEOUT).await?;
+                let (response, _) = rpc::request(&*link.service, request, peer::PROGRESS_TIMEOUT).await?;
                 Ok((response.held.form, response.into_outline(id)?))
             }
         }
