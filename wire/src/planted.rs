@@ -48,6 +48,8 @@ pub enum PlantedBug {
     CacheUnchecked,
     /// Writes begin at once, however long the backlog of their disks is.
     AdmitsEverything,
+    /// A node that is much slower than its peers does not report it, and keeps its leaderships.
+    SlowNodeUnnoticed,
     /// Garbage collection removes a blob that an upload in progress will reference.
     CollectsUploads,
     /// A shard accepts keys that belong to another shard.
@@ -216,7 +218,7 @@ pub enum PlantedBug {
 
 impl PlantedBug {
     /// Every bug, by its name.
-    pub const ALL: [(&'static str, Self); 104] = [
+    pub const ALL: [(&'static str, Self); 105] = [
         ("vote-unsynced", Self::VoteUnsynced),
         ("heartbeat-waits", Self::HeartbeatWaits),
         ("vote-times-out", Self::VoteTimesOut),
@@ -239,6 +241,7 @@ impl PlantedBug {
         ("stale-list", Self::StaleList),
         ("cache-unchecked", Self::CacheUnchecked),
         ("admits-everything", Self::AdmitsEverything),
+        ("slow-node-unnoticed", Self::SlowNodeUnnoticed),
         ("collects-uploads", Self::CollectsUploads),
         ("range-unchecked", Self::RangeUnchecked),
         ("applied-twice", Self::AppliedTwice),

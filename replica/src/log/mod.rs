@@ -58,9 +58,6 @@ pub use self::error::{Corruption, LogError};
 pub use self::group::{GroupLog, GroupLogState};
 pub use self::group_state::DurableListener;
 
-/// A disk is not slow unless the 99th percentile of its sync times exceeds this many microseconds.
-pub const SLOW_P99_US: u64 = 100_000;
-
 /// One entry of a group's log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogEntry {

@@ -145,7 +145,8 @@ impl Reporter {
         let groups = if hang.is_some() { Vec::new() } else { self.member.groups() };
         let (statuses, unreadable): (Vec<_>, Vec<_>) = groups.iter().map(|group| self.group_status(group)).unzip();
         self.load.observe_groups(&statuses, groups.iter().map(|group| group.reads()).sum(), &self.blobs);
-        let pressure = Some(Pressure { backlog: self.backlog(), ..Pressure::default() });
+        let pressure =
+            Some(Pressure { backlog: self.backlog(), slow: self.health.slow_resource(), waits: self.health.waits() });
         let mut kept = self.blobs.directories();
         kept.retain(|shard| groups.binary_search_by_key(shard, |group| group.id()).is_err());
         Heartbeat {

@@ -59,11 +59,9 @@ const GAUGES: &[Metric<NodeMetrics>] = &[
     ("holdfast_history_bytes", "Bytes of all histories, in the shards that the node leads.", |m| {
         m.buckets.history_bytes
     }),
-    (
-        "holdfast_disk_slow_microseconds",
-        "99th percentile of log sync latency while the disk is slow, otherwise 0.",
-        |m| m.slow_disk_us,
-    ),
+    ("holdfast_disk_slow_microseconds", "Latency of writes and syncs while the disk is slow, otherwise 0.", |m| {
+        m.slow_disk_us
+    }),
     ("holdfast_scrub_running", "Whether a scrub is running.", |m| u64::from(m.scrub.running.is_some())),
     ("holdfast_scrub_last_finished_seconds", "End of the last scrub, Unix time; 0 if never.", |m| {
         m.scrub.last.map_or(0, |last| last.finished_ms / 1000)

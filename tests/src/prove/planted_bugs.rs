@@ -128,6 +128,7 @@ pub fn finder(fault: PlantedBug) -> Finder {
         PlantedBug::TrailerUnsigned => Finder::Seeds(Scenario::Calm),
         PlantedBug::SyncRetried => Finder::Seeds(Scenario::Disk),
         PlantedBug::AdmitsEverything => Finder::Seeds(Scenario::Overload),
+        PlantedBug::SlowNodeUnnoticed => Finder::Seeds(Scenario::SlowNode),
         PlantedBug::CacheUnchecked => {
             Finder::Test("router::tests::bucket::a_deleted_bucket_is_forgotten_even_by_an_answer_under_way")
         }

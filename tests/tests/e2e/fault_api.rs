@@ -240,7 +240,7 @@ async fn a_leader_with_a_slow_disk_hands_over_and_gets_nothing_back_while_it_is_
             assert!(began.elapsed() < Duration::from_secs(30), "a slow disk still leads, or nobody says why: {now}");
         }
         let sync = cluster.metric(slow as usize - 1, "holdfast_disk_slow_microseconds").await?.unwrap_or(0.0);
-        fault::counted("slow-disk", "a leader's disk slow by order", (sync / 1000.0) as u64, "ms for a sync (p99)")?;
+        fault::counted("slow-disk", "a leader's disk slow by order", (sync / 1000.0) as u64, "ms for a sync")?;
         // Leadership must not flap. Write latency depends on the machine, so it is reported but not checked.
         let quick = Instant::now();
         for number in 0..20 {

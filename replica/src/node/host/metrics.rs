@@ -40,7 +40,7 @@ pub struct NodeMetrics {
     pub collected_blobs: u64,
     /// Blobs that were deleted because nothing ever referenced them.
     pub collected_orphans: u64,
-    /// The 99th percentile of log sync times in microseconds while the disk is slow, and 0 otherwise.
+    /// The wait for a write or sync in microseconds while the disk is slow, and 0 otherwise.
     pub slow_disk_us: u64,
     /// Leaderships transferred because the disk was slow.
     pub handed_over: u64,
