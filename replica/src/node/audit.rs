@@ -3,14 +3,17 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use holdfast_wire::erasure::ShardCoding;
 use holdfast_wire::id::{BlobId, ClusterId, GroupId, NodeId};
 use holdfast_wire::placement::HashRange;
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 
 use super::Node;
 use crate::custody::pending;
 use crate::index::{ActiveSplit, BlobRow, IndexError};
-use crate::raft::types::MemberSets;
+use crate::position::{Ballot, Position};
+use crate::raft::types::{MemberSets, log_id, vote};
 
 /// The number of rows read per batch.
 const PAGE: usize = 1000;
@@ -89,6 +92,26 @@ impl Node {
     /// entry.
     pub fn applied_hash(&self, group: GroupId) -> Option<(u64, u64)> {
         self.inner.host().ok()?.group(group).ok()?.applied_hash()
+    }
+
+    /// Handles an empty append that `leader` could have sent: it follows this member's last entry if that is the
+    /// leader's, and otherwise the last applied one. Returns that position if the member has confirmed it.
+    pub fn confirm_log_to(&self, group: GroupId, leader: Ballot) -> BoxFuture<'static, Option<Position>> {
+        let group = self.inner.host().and_then(|host| host.group(group));
+        Box::pin(async move {
+            let group = group.ok()?;
+            let last = group.log().state().last.filter(|last| (last.term, last.node) == leader.rank());
+            let applied = group.index().applied().position;
+            let previous = last.or(applied).filter(|previous| (previous.term, previous.node) <= leader.rank())?;
+
+            let request = AppendEntriesRequest {
+                vote: vote(leader),
+                prev_log_id: Some(log_id(previous)),
+                entries: Vec::new(),
+                leader_commit: None,
+            };
+            matches!(group.append(request).await, Ok(AppendEntriesResponse::Success)).then_some(previous)
+        })
     }
 
     /// The parent of a shard, and the index of the parent's entry that split it off.

@@ -157,7 +157,7 @@ fn matching(one: &[(Position, u64)], two: &[(Position, u64)]) -> Result<(), u64>
 }
 
 /// The log that a power cut would leave on a disk. `None` while there is none.
-fn log_of(disk: &SimulatedFiles) -> Option<Result<Vec<LogMarks>, String>> {
+pub(super) fn log_of(disk: &SimulatedFiles) -> Option<Result<Vec<LogMarks>, String>> {
     let (data, disk) = (Path::new("/data"), disk.fork());
     disk.set_capacity(1 << 40);
     disk.power_cut(PowerCut::Clean);

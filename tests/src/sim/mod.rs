@@ -10,6 +10,7 @@
 //! [`coding`] (checked after every tick), `pending` and `status` (checked periodically), and
 //! [`run`] (safety phase, liveness phase, result).
 
+mod acknowledgements;
 mod archive;
 mod backup;
 pub mod cluster;

@@ -13,6 +13,7 @@ use holdfast_wire::heartbeat::GroupStatus;
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 
+use super::acknowledgements::AcknowledgementChecker;
 use super::archive::Archive;
 use super::cluster::{Cluster, admin_with_remotes, keys, name};
 use super::coding;
@@ -119,6 +120,7 @@ pub fn run(options: &Options) -> Run {
         migration: Arc::default(),
         watch: InvariantChecker::default(),
         homes: (options.scenario == Scenario::Zones).then(HomeChecker::default),
+        acknowledgements: (options.scenario == Scenario::Stall).then(|| AcknowledgementChecker::new(options.seed)),
         durable: Durable::default(),
         status: StatusChecker::default(),
         pending: PendingChecker::default(),
@@ -146,6 +148,7 @@ struct Simulation {
     cluster: Cluster,
     watch: InvariantChecker,
     homes: Option<HomeChecker>,
+    acknowledgements: Option<AcknowledgementChecker>,
     durable: Durable,
     custody: Custody,
     status: StatusChecker,
@@ -196,6 +199,9 @@ impl Simulation {
             self.note(event);
         }
         self.pending.check(&self.cluster, &self.custody)?;
+        if let Some(acknowledgements) = &mut self.acknowledgements {
+            acknowledgements.check(&self.cluster)?;
+        }
         if let Some(homes) = &mut self.homes {
             homes.check(&self.cluster, &self.custody)?;
         }
