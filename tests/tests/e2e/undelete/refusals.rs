@@ -84,9 +84,9 @@ async fn a_deleted_key_is_read_to_its_end_however_long_that_takes() -> Test {
         done(&mut s3, delete(BUCKET, key)).await?;
     }
 
-    // Each MiB takes at least 0.3 s, so the intact object outlasts a request.
+    // A read has 256 KiB, so the intact object outlasts a request.
     let blobs = site.cluster.blobs(0);
-    let mut arguments = vec!["-e", "trace=pread64,preadv,preadv2", "-e", "inject=all:delay_enter=300000"];
+    let mut arguments = vec!["-e", "trace=pread64,preadv,preadv2", "-e", "inject=all:delay_enter=75000"];
     arguments.extend(blobs.iter().flat_map(|blob| ["-P", blob.path.to_str().unwrap_or_default()]));
     for blob in blobs.iter().filter(|blob| blob.len == ROTTEN as u64) {
         std::fs::File::options().write(true).open(&blob.path)?.write_all_at(b"rotten", blob.len - 10)?;
