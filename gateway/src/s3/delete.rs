@@ -12,7 +12,7 @@ use s3s::dto::{
     DeleteObjectInput, DeleteObjectOutput, DeleteObjectsInput, DeleteObjectsOutput, DeletedObject, ETagCondition,
     Error, ObjectIdentifier,
 };
-use s3s::{S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
+use s3s::{S3Error, S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
 
 use super::answer::written;
 use super::request::{RequestedVersion, key, modes, named_version, no_such_version};
@@ -131,7 +131,7 @@ pub async fn objects(
     let answers = match first {
         Some(key) => s3
             .router
-            .with_room(&bucket, &key, work, async { S3Result::Ok(deleting.await) })
+            .with_room(&bucket, &key, work, async { Ok::<_, S3Error>(deleting.await) })
             .await
             .map_err(of_route)??,
         None => deleting.await,

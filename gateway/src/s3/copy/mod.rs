@@ -16,7 +16,7 @@ use holdfast_wire::encryption::Encryption;
 use holdfast_wire::object::Object;
 use holdfast_wire::request::{CopyObject, Refusal, Write, WriteOutcome};
 use s3s::dto::{CopyObjectInput, CopyObjectOutput, CopyObjectResult};
-use s3s::{S3Request, S3Response, S3Result, s3_error};
+use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
 
 use self::directives::Directives;
 use self::source::{ATTEMPTS, CopySource, check_authorized};
@@ -117,7 +117,7 @@ pub async fn object(s3: &S3Service, mut req: S3Request<CopyObjectInput>) -> S3Re
                 let transfer = Box::pin(async {
                     let Some(body) = from.read(&head, head.whole(), algorithm.or(kept)).await? else { return Ok(None) };
                     let stored = s3.stores.local.put(&bucket, modes, new, wanted.borrowed(), writer, body).await?;
-                    S3Result::Ok(Some(stored))
+                    Ok::<_, S3Error>(Some(stored))
                 });
                 let stored = s3.stores.local.with_room(&bucket, &key, source.summary.size, transfer).await?;
                 let Some((answer, seal)) = stored else { continue };

@@ -11,7 +11,7 @@ use holdfast_wire::migration::STAGING;
 use holdfast_wire::object::{ChecksumAlgorithm, ChecksumKind, Object};
 use holdfast_wire::request::{CopyPart, Refusal, Write, WriteOutcome};
 use s3s::dto::{CopyPartResult, UploadPartCopyInput, UploadPartCopyOutput};
-use s3s::{S3Request, S3Response, S3Result, s3_error};
+use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
 
 use super::repeat;
 use super::source::{ATTEMPTS, CopySource, check_authorized};
@@ -115,7 +115,7 @@ pub async fn object(
             let transfer = Box::pin(async {
                 let Some(body) = from.read(&head, range, Some(algorithm)).await? else { return Ok(None) };
                 let stored = local.put_part(&bucket, modes, (&upload, number), customer.as_ref(), writer, body).await?;
-                S3Result::Ok(Some(stored))
+                Ok::<_, S3Error>(Some(stored))
             });
             let Some(answer) = local.with_room(&bucket, &key, bytes, transfer).await? else { continue };
             let mut response = part_copied(&answer, repeat::source_version(&answer, &from, source))?;
