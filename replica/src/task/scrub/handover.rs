@@ -2,6 +2,7 @@
 //! time. The index and the log come first, because they hold the small objects and the names of all others.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use holdfast_cluster::worker::{Activity, Next, Throttle, Worker};
 use tokio::time::Instant;
