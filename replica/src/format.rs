@@ -14,7 +14,7 @@ use holdfast_wire::format::BASELINE;
 use holdfast_wire::handshake::ClusterSecret;
 use parking_lot::Mutex;
 
-use crate::file::{self, Files, OpenMode};
+use crate::file::{self, Files, Lane, OpenMode};
 
 /// The format version of a new directory.
 pub const FORMAT: u32 = 1;
@@ -137,6 +137,15 @@ impl Format {
             self.version.store(version, Ordering::Release);
         }
         Ok(())
+    }
+
+    /// Like [`need`](Self::need), with the syncs on `lane`.
+    pub async fn need_on(self: &Arc<Self>, lane: &Lane, version: u32) -> io::Result<()> {
+        if self.version() >= version {
+            return Ok(());
+        }
+        let format = self.clone();
+        lane.run(move || format.need(version)).await
     }
 
     /// The newest format that this process reads.

@@ -23,7 +23,13 @@ impl RaftGroup {
     /// that format already.
     pub async fn raise_format(&self, format: u8, deadline: Instant) -> Result<(), CallError> {
         if self.index.format() < format {
-            self.submit(self.leadership()?, None, Command::raising_to(format), deadline).await?;
+            let leadership = self.leadership()?;
+            let command = Command::raising_to(format);
+            self.timers.wake().await?;
+
+            // The append would raise the directory too, but the leader would send no heartbeats during those syncs.
+            self.format.need_on(&self.index_syncs, command.format().into()).await.map_err(CallError::unavailable)?;
+            self.submit(leadership, None, command, deadline).await?;
         }
         Ok(())
     }

@@ -141,7 +141,7 @@ impl RaftLogStorage<Types> for LogStore {
             if types::is_membership(entry) {
                 self.commits.membership_appended(entry.position);
             }
-            self.format.need(types::format(entry))?;
+            self.format.need_on(&self.lane, types::format(entry)).await?;
         }
         self.log.append(entries, |result| callback.io_completed(result));
         Ok(())
