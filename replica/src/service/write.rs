@@ -56,6 +56,8 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
         }
         handler.feeds.written(&group, bucket.id);
     }
+    group.read_ahead_of_write(&write, deadline).await?;
+
     if let Some(reason) = handler.health.vanished_file() {
         return Err(CallError::Unavailable { reason });
     }
@@ -73,8 +75,6 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
     {
         return Err(CallError::NoSpace);
     }
-    group.read_ahead_of_write(&write, deadline).await?;
-
     let feed = group.index().feed(bucket.id).map(|feed| feed.extent).filter(|feed| feed.enabled);
     let pin = request.pin.0;
     let actor = request.actor.0.filter(|_| feed.is_some());
