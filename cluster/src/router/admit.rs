@@ -10,7 +10,7 @@ use holdfast_wire::id::{GroupId, NodeId, ObjectKey, RequestId};
 use holdfast_wire::migration::IngestContent;
 use holdfast_wire::object::NewBody;
 use holdfast_wire::planted::PlantedBug;
-use holdfast_wire::pressure::PROGRESS_TIMEOUT;
+use holdfast_wire::pressure::{PROGRESS_TIMEOUT, Resource};
 use holdfast_wire::replication::ReplicaContent;
 use holdfast_wire::request::{ObjectPin, Write};
 use holdfast_wire::service::Body;
@@ -81,7 +81,7 @@ impl RouterCore {
     fn demand(&self, point: u64, work: DiskWork) -> Option<(GroupId, Demand)> {
         let view = self.view();
         let group = view.shard_of(point)?;
-        let voters = view.map().group(group)?.voters.iter().copied().collect();
+        let voters = view.acting_voters(group).iter().copied().collect();
         Some((group, Demand { disks: DiskSet { voters, needs_all: work.len.is_some() }, work }))
     }
 
@@ -128,7 +128,9 @@ impl DiskReports for RouterCore {
 
         match heard.heartbeat.load.pressure {
             None => DiskReport::Unmeasured,
-            Some(pressure) if pressure.slow.is_some() => DiskReport::Bypassed,
+            Some(pressure) if pressure.slow.is_some_and(|resource| resource != Resource::DiskReads) => {
+                DiskReport::Bypassed
+            }
             Some(pressure) => DiskReport::Measured { backlog: pressure.backlog, heard: heard.at },
         }
     }
