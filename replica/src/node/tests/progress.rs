@@ -78,6 +78,29 @@ async fn uploads_to_busy_disks_are_stored_once_on_every_voter() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn fragments_leave_a_much_slower_disk_behind_until_it_recovers() {
+    for is_voter in [true, false] {
+        let mut slow = SlowCluster::start(true, DiskSpeed::INSTANT).await;
+        if is_voter {
+            slow.router = slow.cluster.host(0).handler.member.router().clone();
+        }
+        let disk = &slow.cluster.disks[if slow.cluster.leading(slow.shard).await == 2 { 1 } else { 2 }];
+        let put_within = |seconds| timeout(Duration::from_secs(seconds), slow.put(1, 2 << 20, AckMode::Majority));
+        let copied = || Vec::from_iter(slow.cluster.copied_uploads());
+
+        disk.set_speed(syncs_of(8));
+        put_within(8).await.unwrap().unwrap();
+        put_within(1).await.unwrap().unwrap();
+        assert_eq!(copied(), [("late_response", 1), ("slow_disk", 1)], "voter: {is_voter}");
+
+        disk.set_speed(DiskSpeed::INSTANT);
+        sleep(Duration::from_secs(35)).await;
+        put_within(1).await.unwrap().unwrap();
+        assert_eq!(copied(), [("late_response", 1), ("slow_disk", 1)], "the last upload is coded");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn no_kind_of_write_fails_with_slow_syncs() {
     for (is_coded, seconds) in [(false, 1), (true, 3)] {
         let slow = SlowCluster::start(is_coded, syncs_of(seconds)).await;

@@ -1,4 +1,4 @@
-//! Uploads wait for voters that are all busy, and leave one behind that is much slower than the others.
+//! Uploads wait for voters that are all busy.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::mpsc;
@@ -99,32 +99,6 @@ async fn busy_disks_slow_the_client_down_and_nothing_falls_back() {
         }
         assert_eq!(loaded.cluster.copied_uploads(), BTreeMap::new(), "voter: {is_voter}");
         assert_eq!(loaded.coded_uploads(), 6);
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_much_slower_disk_is_left_behind_until_it_recovers() {
-    for is_voter in [true, false] {
-        let loaded = LoadedCluster::start([5, 5, 5]).await;
-        let router = loaded.gateway(is_voter).await;
-        let shard = loaded.cluster.shard_of(loaded.bucket.id, &"a/0".parse().unwrap());
-        let slow = if loaded.cluster.leading(shard).await == 2 { 1 } else { 2 };
-        loaded.delays[slow].each.store(8000, Ordering::Relaxed);
-
-        let first = loaded.put(&router, 0, 4 * MIB).await;
-        assert!(first < Duration::from_secs(8), "{first:?}");
-        let reasons = loaded.cluster.copied_uploads();
-        assert!(matches!(Vec::from_iter(reasons)[..], [("fell_behind" | "late_response", 1)]));
-
-        let second = loaded.put(&router, 1, 4 * MIB).await;
-        assert!(second < Duration::from_secs(3), "{second:?}");
-        assert_eq!(loaded.cluster.copied_uploads().get("slow_disk"), Some(&1), "voter: {is_voter}");
-        assert_eq!(loaded.coded_uploads(), 0);
-
-        loaded.delays[slow].each.store(5, Ordering::Relaxed);
-        sleep(Duration::from_secs(20)).await;
-        loaded.put(&router, 2, 4 * MIB).await;
-        assert_eq!(loaded.coded_uploads(), 1);
     }
 }
 
