@@ -41,6 +41,11 @@ impl Timings {
         Duration::from_millis(self.heartbeat_ms)
     }
 
+    /// The most that a slow disk adds to the election timeout. It puts a member behind all those with fast disks.
+    pub(super) fn handicap_max(&self) -> Duration {
+        Duration::from_millis(self.election_max_ms - self.election_min_ms)
+    }
+
     pub(super) fn draw_election_timeout(&self) -> Duration {
         let range = Config {
             election_timeout_min: self.election_min_ms,

@@ -5,8 +5,8 @@
 //! second is already proven if the follower has made it before.
 
 use futures::FutureExt;
+use holdfast_wire::error::CallError;
 use holdfast_wire::planted::PlantedBug;
-use openraft::errors::RaftError;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use tokio::task::unconstrained;
 use tokio::time::Instant;
@@ -41,28 +41,32 @@ impl RaftGroup {
     pub(crate) async fn append(
         &self,
         request: AppendEntriesRequest<Types>,
-    ) -> Result<AppendEntriesResponse<Types>, RaftError<Types>> {
+    ) -> Result<AppendEntriesResponse<Types>, CallError> {
         *self.heard.lock() = Instant::now();
         self.commits.leader_committed(request.leader_commit.map_or(0, |committed| committed.index));
 
         let leader = ballot(&request.vote);
-        let is_current = self.log.ballot().is_none_or(|newest| leader.rank() >= newest.rank());
-        if is_current {
+        let is_current = || self.log.ballot().is_none_or(|newest| leader.rank() >= newest.rank());
+        if is_current() {
+            // In this order, a concurrent vote either sees the renewed lease or is seen here.
             self.timers.hear_leader(leader);
+            if self.open_votes.challenge(leader) && !PlantedBug::HeartbeatDeposed.is_planted() {
+                return Err(CallError::unavailable("a vote for a later candidate is being decided"));
+            }
         }
 
         let previous = request.prev_log_id.as_ref().map(position);
         let needs_no_sync = (request.entries.is_empty() || PlantedBug::EntriesAsHeartbeat.is_planted())
-            && (is_current || PlantedBug::HeartbeatDeposed.is_planted())
+            && (is_current() || PlantedBug::HeartbeatDeposed.is_planted())
             && previous.is_none_or(|previous| self.synced.lock().covers(leader, previous));
         if needs_no_sync && !PlantedBug::HeartbeatWaits.is_planted() {
             // One poll queues the ballot and the commit index. If the queue is full, the next heartbeat repeats them.
             let response = unconstrained(self.raft.append_entries(request)).now_or_never();
-            return response.unwrap_or(Ok(AppendEntriesResponse::Success));
+            return response.unwrap_or(Ok(AppendEntriesResponse::Success)).map_err(CallError::unavailable);
         }
 
         let last = request.entries.last().map(|entry| position(&entry.log_id)).or(previous);
-        let response = self.raft.append_entries(request).await?;
+        let response = self.raft.append_entries(request).await.map_err(CallError::unavailable)?;
         if matches!(response, AppendEntriesResponse::Success) {
             self.note_synced(leader, last);
         }

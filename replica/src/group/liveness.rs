@@ -132,7 +132,7 @@ impl Liveness {
     /// Whether a leader without a quorum withholds its heartbeats. It does so in every other period, so that the
     /// followers that still hear it can vote for a candidate that has a quorum.
     pub fn is_silent(&self, now: Instant) -> bool {
-        let period = 2 * self.lease();
+        let period = 2 * self.lease() + self.timings.handicap_max();
         self.without_quorum(now).is_some_and(|time| (time.as_millis() / period.as_millis()).is_multiple_of(2))
     }
 
@@ -188,7 +188,7 @@ mod tests {
     #[test]
     fn a_leader_without_a_quorum_is_silent_in_every_other_period() {
         let (mut leader, at) = member(60_000);
-        for (ms, silent) in [(0, false), (499, false), (500, true), (1400, true), (1600, false), (2600, true)] {
+        for (ms, silent) in [(0, false), (499, false), (500, true), (1600, true), (1800, false), (3000, true)] {
             leader.see_quorum_ack(Some(at(0)), at(ms));
             assert_eq!((leader.has_quorum(at(ms)), leader.is_silent(at(ms))), (ms < 500, silent), "at {ms} ms");
         }

@@ -65,6 +65,7 @@ use read_index::ReadIndex;
 pub use round::ReadRounds;
 use timers::RaftTimers;
 use unanswered::UnansweredProposals;
+use vote::OpenVotes;
 
 /// How many entries `ack=leader` may run ahead of the commit index. Beyond that, it waits like `majority`.
 pub(crate) const LEAD_MAX: u64 = 10_000;
@@ -96,6 +97,7 @@ pub struct RaftGroup {
     /// When the last request from a leader arrived.
     heard: Mutex<Instant>,
     synced: Mutex<SyncedPrefix>,
+    open_votes: OpenVotes,
     /// The leadership in which this process has last proposed a resumption, and the time of that proposal.
     resumed: tokio::sync::Mutex<Option<(crate::raft::types::LeaderId, u64)>>,
     format: Arc<Format>,
@@ -273,6 +275,7 @@ impl RaftGroup {
             past,
             heard: Mutex::new(Instant::now()),
             synced,
+            open_votes: OpenVotes::default(),
             resumed: tokio::sync::Mutex::default(),
             format,
             clock,

@@ -109,7 +109,7 @@ impl RaftTimers {
     async fn tick_follower(&self) -> Result<Duration, Fatal<Types>> {
         self.refresh_ballots();
         // A voter with a faster disk campaigns first.
-        let handicap = self.sync_time().min(self.lease());
+        let handicap = self.sync_time().min(self.timings.handicap_max());
         let needs_no_vote = {
             let metrics = self.raft.server_metrics();
             let metrics = metrics.borrow_watched();

@@ -2,10 +2,41 @@
 
 use holdfast_wire::error::CallError;
 use openraft::async_runtime::watch::WatchReceiver;
+use parking_lot::Mutex;
 
 use super::RaftGroup;
+use crate::position::Ballot;
 use crate::raft::message::{VoteQuery, VoteReply};
 use crate::raft::types::ballot;
+
+/// The votes that are being decided. One that has passed the check of the lease must prevent the lease's renewal.
+#[derive(Default)]
+pub struct OpenVotes(Mutex<Vec<Ballot>>);
+
+impl OpenVotes {
+    pub fn challenge(&self, leader: Ballot) -> bool {
+        self.0.lock().iter().any(|candidate| candidate.rank() > leader.rank())
+    }
+
+    fn open(&self, candidate: Ballot) -> OpenVote<'_> {
+        self.0.lock().push(candidate);
+        OpenVote { votes: self, candidate }
+    }
+}
+
+struct OpenVote<'a> {
+    votes: &'a OpenVotes,
+    candidate: Ballot,
+}
+
+impl Drop for OpenVote<'_> {
+    fn drop(&mut self) {
+        let mut votes = self.votes.0.lock();
+        if let Some(at) = votes.iter().position(|candidate| *candidate == self.candidate) {
+            votes.swap_remove(at);
+        }
+    }
+}
 
 impl RaftGroup {
     /// Handles a request for a vote or a Pre-Vote. Only a vote waits for the disk.
@@ -16,6 +47,7 @@ impl RaftGroup {
             return Err(CallError::unavailable(reason));
         }
 
+        let _open = (!query.pre).then(|| self.open_votes.open(query.ballot));
         let is_refused = !query.transfer && self.timers.refuses_candidate(query.pre);
         if is_refused || query.pre {
             let synced = ballot(&self.raft.server_metrics().borrow_watched().vote);

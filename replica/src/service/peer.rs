@@ -301,7 +301,7 @@ async fn append(handler: Arc<Handler>, head: Bytes, payload: Body) -> PeerResult
     let positions = head.previous.into_iter().chain(head.entries.iter().map(|(position, _)| *position));
     handler.divergence.compare(&group, head.ballot, positions)?;
     let payload = payload.collect(ENTRIES_MAX).await?;
-    let answer = group.append(head.request(payload)?).await.map_err(CallError::unavailable)?;
+    let answer = group.append(head.request(payload)?).await?;
     Ok((encode(&Appended::from(answer)), Body::empty()))
 }
 

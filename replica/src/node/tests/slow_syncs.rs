@@ -191,6 +191,9 @@ async fn a_follower_that_has_voted_again_refuses_heartbeats() {
     let follower = LoneFollower::start().await;
     let ballot = Ballot { term: follower.leader.term + 1, node: NodeId(9), committed: false };
     let query = VoteQuery { group: SHARD, pre: false, ballot, last: Some(follower.last), transfer: true };
-    assert!(follower.group.vote(query).await.unwrap().granted);
+    let vote = types::vote(follower.leader);
+    let heartbeat = AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
+    let (voted, meanwhile) = tokio::join!(biased; follower.group.vote(query), follower.group.append(heartbeat));
+    assert!(voted.unwrap().granted && meanwhile.is_err());
     assert_eq!(follower.append(follower.leader, follower.last, None).await.0, Appended::HigherVote(ballot));
 }
