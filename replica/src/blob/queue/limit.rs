@@ -99,6 +99,11 @@ impl InFlightLimit {
         } else if times.fitting(sample.running_at_start, sample.took.max(times.mean)) > self.jobs as f64 {
             self.jobs += 1;
         }
+
+        // Small blobs have no separate writes, which would correct that latency after a stall.
+        if kind == JobKind::Finish {
+            self.writes.latency = self.writes.latency.min(self.finishes.mean);
+        }
         self.jobs = self.jobs.clamp(LEAST, if self.has_long_latency() { MOST_JOBS } else { USUAL });
     }
 }
