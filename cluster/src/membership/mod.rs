@@ -15,11 +15,13 @@ pub mod time;
 mod view;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::pin::pin;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use futures::StreamExt;
+use holdfast_wire::awake;
 use holdfast_wire::backoff::{Backoff, jitter};
 use holdfast_wire::balance::FailureDomain;
 use holdfast_wire::heartbeat::Heartbeat;
@@ -155,7 +157,7 @@ impl Membership {
     /// # Errors
     /// Fails if the heartbeat does not belong to this cluster.
     pub fn hear(&self, heartbeat: Heartbeat, source: HeartbeatSource, at: Instant) -> Result<(), ForeignHeartbeat> {
-        self.shared.apply_heartbeat(heartbeat, source, at, at)?;
+        self.shared.apply_heartbeat(heartbeat, source, at, at, Weak::new())?;
         self.retry_now();
         Ok(())
     }
@@ -241,12 +243,23 @@ impl MembershipShared {
         let mut measured_at = requested;
         let mut heartbeats = service.heartbeats();
         let (mut heard, mut is_removed) = (None, false);
-        while let Some(heartbeat) = heartbeats.next().await {
+        let mut awaited = Arc::new(());
+        loop {
+            let mut next = pin!(heartbeats.next());
+            let next = match awake::timeout(SUSPECT_AFTER, next.as_mut()).await {
+                Ok(next) => next,
+                Err(_) => {
+                    awaited = Arc::new(());
+                    next.await
+                }
+            };
+            let Some(heartbeat) = next else { break };
+
             if is_misdirected(&heartbeat, source) {
                 break;
             }
             let (node, runs_groups) = (heartbeat.node.id, !heartbeat.groups.is_empty());
-            match self.apply_heartbeat(heartbeat, source.clone(), requested, Instant::now()) {
+            match self.apply_heartbeat(heartbeat, source.clone(), requested, Instant::now(), Arc::downgrade(&awaited)) {
                 Ok(is_clock_read) => {
                     heard = Some(BACKOFF.delay());
                     if !is_clock_read && measured_at.elapsed() >= time::DELAY_MAX {
@@ -255,7 +268,10 @@ impl MembershipShared {
                     }
                 }
                 // A replica that has just started sends its identity later on the same stream.
-                Err(ForeignHeartbeat::Nobody) => heard = Some(BACKOFF.delay()),
+                Err(ForeignHeartbeat::Nobody) => {
+                    heard = Some(BACKOFF.delay());
+                    awaited = Arc::new(());
+                }
                 Err(error @ ForeignHeartbeat::OtherCluster(_)) => {
                     tracing::warn!(?source, %error, "rejected heartbeats from another cluster");
                     return None;
@@ -309,6 +325,7 @@ impl MembershipShared {
         source: HeartbeatSource,
         requested: Instant,
         at: Instant,
+        awaited: Weak<()>,
     ) -> Result<bool, ForeignHeartbeat> {
         let mut listening = self.listening.lock();
         let view = self.view.load();
@@ -316,6 +333,7 @@ impl MembershipShared {
         let sender = heartbeat.node.id;
         let clock_ms = heartbeat.clock_ms;
         let (mut next, material) = view.after(heartbeat, source, at, &mut link)?;
+        next.await_next_heartbeat(sender, awaited);
         let is_clock_read = next.read_clock(sender, clock_ms, self.seams.clock.unix_millis(), requested, at);
         let layout_changed = !Arc::ptr_eq(next.layout(), view.layout());
         let next = Arc::new(next);

@@ -73,6 +73,20 @@ async fn a_silent_node_is_suspected_after_a_second_and_a_broken_stream_at_once()
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_stall_of_the_observer_is_not_the_silence_of_a_node() {
+    let fleet = FakeCluster::new(2, 1);
+    let membership = start(&fleet, None, &["n1"]);
+    membership.until(|view| heard(view, 2)).await;
+    fleet.node(2).stop_heartbeats();
+    sleep(Duration::from_millis(10)).await;
+
+    tokio::time::advance(Duration::from_secs(5)).await;
+    assert!(alive(&membership, 1) && alive(&membership, 2));
+    sleep(SUSPECT_AFTER).await;
+    assert!(alive(&membership, 1) && !alive(&membership, 2));
+}
+
+#[tokio::test(start_paused = true)]
 async fn heartbeats_of_another_cluster_are_refused() {
     let fleet = FakeCluster::new(2, 1);
     fleet.relayout(|layout| layout.nodes.truncate(1));

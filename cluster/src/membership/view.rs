@@ -1,7 +1,7 @@
 //! The cluster state derived from heartbeats: an immutable view, and the pure function that applies a heartbeat to it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use holdfast_wire::balance::FailureDomain;
@@ -50,6 +50,16 @@ pub struct LastHeartbeat {
     /// Whether the stream that delivered the heartbeat has ended since.
     pub lost: bool,
     source: HeartbeatSource,
+    /// The stream's reader holds this until it has been awake for [`SUSPECT_AFTER`] without a heartbeat.
+    awaited: Weak<()>,
+}
+
+impl LastHeartbeat {
+    /// How long the node has been silent. Stalls of this process do not take that beyond [`SUSPECT_AFTER`].
+    pub fn silence(&self, now: Instant) -> Duration {
+        let age = now.duration_since(self.at);
+        if age > SUSPECT_AFTER && self.awaited.strong_count() > 0 { SUSPECT_AFTER } else { age }
+    }
 }
 
 /// A node as this process sees it.
@@ -68,7 +78,7 @@ pub struct KnownNode {
 impl KnownNode {
     /// Whether a heartbeat arrived within [`SUSPECT_AFTER`].
     pub fn alive(&self, now: Instant) -> bool {
-        self.heard.as_ref().is_some_and(|heard| !heard.lost && now.duration_since(heard.at) <= SUSPECT_AFTER)
+        self.heard.as_ref().is_some_and(|heard| !heard.lost && heard.silence(now) <= SUSPECT_AFTER)
     }
 
     /// The status that the node last reported for `group`.
@@ -237,12 +247,20 @@ impl MembershipView {
         candidates.collect()
     }
 
+    /// Keeps `node` alive while `awaited` is, unless it has reported a hung disk.
+    pub(super) fn await_next_heartbeat(&mut self, node: NodeId, awaited: Weak<()>) {
+        let heard = self.nodes.get_mut(&node).and_then(|node| node.heard.as_mut());
+        if let Some(heard) = heard.filter(|heard| !heard.heartbeat.has_hung_disk()) {
+            heard.awaited = awaited;
+        }
+    }
+
     /// The view as reported to operators; `None` before the first heartbeat. Each heartbeat shows the node's clock at
     /// its arrival, so that a late one does not look like a clock that is behind.
     pub fn report(&self, now: Instant) -> Option<ClusterView> {
         let heartbeats = self.nodes.values().filter_map(|node| {
             let heard = node.heard.as_ref()?;
-            let age_ms = now.duration_since(heard.at).as_millis() as u64;
+            let age_ms = heard.silence(now).as_millis() as u64;
             let clock_ms = node.clock.map_or(CLOCK_UNKNOWN, |clock| clock.shown_at(now).unix_ms.saturating_sub(age_ms));
             Some((Heartbeat { clock_ms, ..Heartbeat::clone(&heard.heartbeat) }, age_ms))
         });
@@ -314,7 +332,7 @@ impl MembershipView {
         let clock = before.and_then(|node| node.clock);
         let is_alive = !heartbeat.has_hung_disk();
         let at = if is_alive { now } else { last_sign_of_life(before, now) };
-        let heard = LastHeartbeat { heartbeat: Arc::new(heartbeat), at, lost: false, source };
+        let heard = LastHeartbeat { heartbeat: Arc::new(heartbeat), at, lost: false, source, awaited: Weak::new() };
         next.nodes.insert(id, KnownNode { link: own, heard: Some(heard), link_lost, listed, clock });
         if newer {
             next.nodes.values_mut().for_each(|node| node.listed = false);

@@ -288,8 +288,9 @@ impl Reporter {
     pub fn view(&self) -> ClusterView {
         let mut heartbeats = vec![(self.heartbeat(), 0)];
         let view = self.member.view();
-        heartbeats
-            .extend(view.peers().map(|heard| ((*heard.heartbeat).clone(), heard.at.elapsed().as_millis() as u64)));
+        heartbeats.extend(
+            view.peers().map(|heard| ((*heard.heartbeat).clone(), heard.silence(Instant::now()).as_millis() as u64)),
+        );
         heartbeats.sort_by_key(|(heartbeat, _)| heartbeat.node.id);
         ClusterView { cluster: self.member.cluster(), layout: (*self.member.layout()).clone(), heartbeats }
     }

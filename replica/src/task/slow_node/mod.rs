@@ -183,7 +183,10 @@ async fn peer_passes(member: &Member, peer: Option<NodeId>, test: DiskTest) -> b
 
 fn recent_peers(member: &Member) -> Vec<Arc<Heartbeat>> {
     let view = member.view();
-    view.peers().filter(|heard| heard.at.elapsed() <= HEARTBEAT_AGE_MAX).map(|heard| heard.heartbeat.clone()).collect()
+    view.peers()
+        .filter(|heard| heard.silence(Instant::now()) <= HEARTBEAT_AGE_MAX)
+        .map(|heard| heard.heartbeat.clone())
+        .collect()
 }
 
 /// Whether two peer addresses are those of disks of one machine.
