@@ -13,7 +13,7 @@ from harness.lab import MIB, Machine
 from harness.processes import Command, Environment, environment, run
 from harness.waiting import NotYet, until
 from load import BUCKET, KIB, OK, ROOT, S3_PORT, Request, send_all, uploads
-from throttle import Throttle
+from throttle import Throttle, starving
 
 Status = dict[str, Any]
 
@@ -42,7 +42,7 @@ class Store(abc.ABC):
     def until_ready(self) -> None: ...
 
     @contextlib.contextmanager
-    def running(self) -> Iterator[None]:
+    def running(self, *, starved: bool = False) -> Iterator[None]:
         with contextlib.ExitStack() as cleanup:
             for machine in self.machines:
                 machine.equip("disk", 1, DISK_SIZE)
@@ -55,6 +55,9 @@ class Store(abc.ABC):
                 cleanup.callback(machine.cut_power)
                 # A killed process still waits for its throttled writes.
                 cleanup.callback(throttle.limit)
+
+            if starved:
+                cleanup.enter_context(starving([machine.process for machine in self.machines]))
 
             self.until_ready()
             self._fill()

@@ -1,4 +1,4 @@
-"""Slow is not dead: three nodes keep working on overloaded disks, with slow syncs, and beside a slow node.
+"""Slow is not dead: three nodes keep working on overloaded disks, with slow syncs, beside a slow node, and short of CPU.
 
 The disks are so slow that even an unoptimized program waits for them, and not for the CPU.
 """
@@ -145,7 +145,25 @@ def slow_node(store: Holdfast) -> None:
     store.until("the node has recovered", 90, lambda now: now["health"] == "ok" and not slow_nodes(now))
 
 
-SCENARIOS = {"copies": overload, "fragments": overload, "slow-syncs": slow_syncs, "slow-node": slow_node}
+def short_of_cpu(store: Holdfast) -> None:
+    """The cluster has formed although each process runs for only a tenth of the time."""
+    terms_before = terms(store.status())
+    with (
+        Load(store.addresses, SMALL, rate=1) as writes,
+        Load(store.addresses, downloads(store.samples), rate=1) as reads,
+    ):
+        measure("small uploads", writes, 10)
+        assert_none_failed(writes, reads)
+    assert terms(store.status()) == terms_before, "the stalls have caused an election"
+
+
+SCENARIOS = {
+    "copies": overload,
+    "fragments": overload,
+    "slow-syncs": slow_syncs,
+    "slow-node": slow_node,
+    "cpu": short_of_cpu,
+}
 
 
 def main() -> None:
@@ -162,7 +180,7 @@ def main() -> None:
             print(name, flush=True)
             store = Holdfast(arguments.binary, folder, erasure=name == "fragments", faults=True)
             try:
-                with store.running():
+                with store.running(starved=name == "cpu"):
                     SCENARIOS[name](store)
             except AssertionError:
                 traceback.print_exc()

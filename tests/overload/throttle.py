@@ -1,9 +1,16 @@
-"""Limits the requests and bytes of a disk as a cloud does, with cgroup v1 or v2.
+"""Limits the requests and bytes of a disk as a cloud does, with cgroup v1 or v2, and the time of processes.
 
 Reads and writes each get the whole limit. The file system's journal is exempt, and with v1 also background writeback.
 """
 
+import contextlib
+import itertools
 import os
+import signal
+import subprocess
+import threading
+import time
+from collections.abc import Iterator
 from pathlib import Path
 
 from harness.lab import Disk, unsupported
@@ -49,3 +56,27 @@ class Throttle:
 
     def remove(self) -> None:
         self.cgroup.rmdir()
+
+
+@contextlib.contextmanager
+def starving(processes: list[subprocess.Popen]) -> Iterator[None]:
+    """Lets the processes run in turn, each for 50 ms of 500. Unlike a quota, this also stalls a fast program."""
+    ended = threading.Event()
+
+    def schedule() -> None:
+        for process in itertools.cycle(processes):
+            process.send_signal(signal.SIGCONT)
+            time.sleep(0.05)
+            process.send_signal(signal.SIGSTOP)
+            if ended.wait(0.5 / len(processes) - 0.05):
+                return
+
+    scheduler = threading.Thread(target=schedule)
+    scheduler.start()
+    try:
+        yield
+    finally:
+        ended.set()
+        scheduler.join()
+        for process in processes:
+            process.send_signal(signal.SIGCONT)
