@@ -35,6 +35,8 @@ VOLUMES = {
     ),
 }
 STORES = ["holdfast", "baseline", "minio"]
+# What one step may write to a volume. All three must fit into the memory of the lab.
+WRITTEN_MAX = 3500 * lab.MIB
 
 
 def idle_seconds() -> float:
@@ -45,6 +47,9 @@ def idle_seconds() -> float:
 
 def measure_point(store: Store, volume: Volume, offered: int, seconds: float) -> plot.Point:
     """Measures the second half of a step."""
+    bytes_per_second = volume.bytes_per_second or volume.iops * volume.object_length
+    seconds = min(seconds, WRITTEN_MAX // bytes_per_second)
+
     with store.running():
         store.limit(volume.iops, volume.bytes_per_second)
         with Load(store.addresses, uploads(volume.object_length), rate=offered) as load:
@@ -90,7 +95,7 @@ def main() -> None:
     parser.add_argument("--plot", type=Path, metavar="SVG")
     parser.add_argument("--volumes", nargs="+", choices=VOLUMES, default=list(VOLUMES))
     parser.add_argument("--erasure", action="store_true", help="let Holdfast store 2+1 fragments, as MinIO does")
-    parser.add_argument("--stretch", type=float, default=1, help="multiply the duration of each step")
+    parser.add_argument("--stretch", type=float, default=1, help="multiply each step's time, as far as memory allows")
     parser.add_argument("--keep", type=Path, metavar="FOLDER", help="copy the servers' logs there")
     arguments = parser.parse_args()
 
