@@ -164,7 +164,7 @@ fn pressure(page: &mut MetricsPage<'_>, status: &ClusterStatus) -> fmt::Result {
     let is_overloaded = |resource| status.overloaded.iter().any(|overload| overload.resource == resource);
     page.gauge(
         "holdfast_cluster_overloaded",
-        "Whether most voters of a group are short of `cpu`, `disk_writes`, `disk_reads` or `network`.",
+        "Whether the cluster is short of `cpu`, `disk_writes`, `disk_reads` or `network`.",
         NodeResource::all().map(|resource| (vec![label(resource)], u64::from(is_overloaded(resource)))),
     )?;
 

@@ -87,11 +87,11 @@ impl From<Pressure> for NodeWaits {
     }
 }
 
-/// A resource that most voters of a group are short of, so that moving work among them does not help.
+/// A resource that nodes are short of, although they are not much slower than their peers.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct OverloadView {
     pub resource: NodeResource,
-    /// The ids of those voters.
+    /// The ids of those nodes.
     pub nodes: Vec<u64>,
 }
 
@@ -156,7 +156,13 @@ impl OverloadView {
         };
         let short: BTreeSet<u64> = status.nodes.iter().filter(is_short).map(|node| node.id).collect();
 
-        let mut nodes = BTreeSet::new();
+        // An upload of fragments needs every voter, so the whole queue may form at one of several similar disks.
+        let is_bottleneck = |node: &u64| {
+            resource == NodeResource::DiskWrites
+                && history.duration_ms(*node, Symptom::Backlog) >= STEADY_MS
+                && !history.0.contains_key(&(*node, Symptom::Slow))
+        };
+        let mut nodes: BTreeSet<u64> = short.iter().copied().filter(is_bottleneck).collect();
         for group in &status.groups {
             let voters: Vec<u64> = group.voters.iter().copied().filter(|voter| short.contains(voter)).collect();
             if voters.len() > group.voters.len() / 2 {

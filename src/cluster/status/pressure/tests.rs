@@ -116,6 +116,17 @@ fn an_overload_is_steady_while_the_backlog_swings() {
 }
 
 #[test]
+fn a_backlog_on_one_disk_is_an_overload_unless_that_node_is_slow() {
+    let mut cluster = WatchedCluster::healthy();
+    cluster.report(&[3], Pressure { slow: Some(Resource::DiskWrites), ..backlogged() });
+    assert!(cluster.after(60).overloaded.is_empty());
+
+    cluster.report(&[3], backlogged());
+    assert!(cluster.after(5).overloaded.is_empty(), "it has only just recovered");
+    assert_eq!(cluster.after(10).overloaded, [OverloadView { resource: NodeResource::DiskWrites, nodes: vec![3] }]);
+}
+
+#[test]
 fn separate_bursts_are_no_overload() {
     let mut cluster = WatchedCluster::healthy();
     for _ in 0..5 {
