@@ -28,8 +28,8 @@ pub struct PendingChecker {
 }
 
 impl PendingChecker {
-    /// Call it after every tick.
-    pub fn check(&mut self, cluster: &Cluster, custody: &Custody) -> Result<(), String> {
+    /// Call it after every tick. `spacing` multiplies the interval.
+    pub fn check(&mut self, cluster: &Cluster, custody: &Custody, spacing: u64) -> Result<(), String> {
         for (at, machine) in cluster.machines.iter().enumerate() {
             if self.horizons.get(&at).is_none_or(|(life, _)| *life != machine.lives) {
                 let applied = custody.groups.iter().map(|(group, shard)| (*group, shard.applied));
@@ -41,7 +41,7 @@ impl PendingChecker {
         if cluster.now_ms() < self.due_ms {
             return Ok(());
         }
-        self.due_ms = cluster.now_ms() + INTERVAL_MS;
+        self.due_ms = cluster.now_ms() + INTERVAL_MS * spacing;
         for (at, (_, horizon)) in &self.horizons {
             let statuses = cluster.machines[*at].node.lock().as_ref().map(|node| node.statuses()).unwrap_or_default();
             for status in statuses {

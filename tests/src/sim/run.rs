@@ -198,7 +198,7 @@ impl Simulation {
         for event in self.custody.check(&self.cluster, &self.watch.furthest, self.archive.take_acked_by_all())? {
             self.note(event);
         }
-        self.pending.check(&self.cluster, &self.custody)?;
+        self.pending.check(&self.cluster, &self.custody, self.scenario.check_spacing())?;
         if let Some(acknowledgements) = &mut self.acknowledgements {
             acknowledgements.check(&self.cluster)?;
         }
@@ -208,7 +208,7 @@ impl Simulation {
         if self.cluster.now_ms() < self.look_ms {
             return Ok(());
         }
-        self.look_ms = self.cluster.now_ms() + LOOK_EVERY;
+        self.look_ms = self.cluster.now_ms() + LOOK_EVERY * self.scenario.check_spacing();
         self.custody.check_all(&self.cluster, "at a periodic check")?;
         self.durable.look(&self.cluster, &self.watch.committed, &self.custody)
     }

@@ -281,6 +281,12 @@ impl Scenario {
         matches!(self, Self::Overload | Self::SlowSync | Self::SlowVoter | Self::SlowNode)
     }
 
+    /// The multiplier for the intervals of the checks that read all logs or blobs. Runs that check progress are ten
+    /// times as long as others, and those checks would take most of their CPU time.
+    pub fn check_spacing(self) -> u64 {
+        if self.checks_progress() { 10 } else { 1 }
+    }
+
     /// Whether a bucket has a feed, which is delivered, pulled and checked.
     pub fn has_feed(self) -> bool {
         matches!(self, Self::Feed | Self::Surge)

@@ -6,6 +6,7 @@ mod cleanup;
 mod clocks;
 mod disks;
 mod hang;
+mod power;
 mod split;
 mod stall;
 mod strike;
@@ -52,6 +53,7 @@ pub struct Adversary {
     /// The highest term of each group, and the time of the power cut that a new term has triggered.
     terms: BTreeMap<GroupId, u64>,
     cut_ms: Option<u64>,
+    planned_cut: Option<power::PlannedCut>,
     /// When the next split may be ordered.
     split_ms: u64,
     split_fault: Option<split::SplitFault>,
@@ -81,6 +83,7 @@ impl Adversary {
             drained: None,
             terms: BTreeMap::new(),
             cut_ms: None,
+            planned_cut: None,
             split_ms: 0,
             split_fault: None,
             splits_seen: 0,
@@ -98,6 +101,9 @@ impl Adversary {
             (self.next_ms, self.split_ms) = (now + 300, now + 200);
         }
         if let Some(event) = self.continue_disk_fault(cluster, now).or_else(|| self.end_cleanup(cluster, now)) {
+            return Some(event);
+        }
+        if let Some(event) = self.cut_power_if_due(cluster, now) {
             return Some(event);
         }
         if let Some(at) = self.down.iter().position(|(_, back)| *back <= now) {
@@ -174,7 +180,11 @@ impl Adversary {
 
     /// Whether no fault is active.
     pub fn is_idle(&self) -> bool {
-        self.heal_ms.is_none() && self.down.is_empty() && self.disk_fault.is_none() && self.cleanup.is_none()
+        self.heal_ms.is_none()
+            && self.down.is_empty()
+            && self.disk_fault.is_none()
+            && self.cleanup.is_none()
+            && self.planned_cut.is_none()
     }
 
     /// Whether a node with a corrupt log is down or starting. It will report the corruption and need an empty disk.
@@ -224,6 +234,7 @@ impl Adversary {
             }
         }
         self.down.clear();
+        self.planned_cut = None;
         self.heal_ms = None;
         if let Some(node) = self.drained.take() {
             drain(cluster, node, false);

@@ -56,16 +56,8 @@ impl Adversary {
                 Some(format!("{} is killed for {outage} ms", name(one)))
             }
             Scenario::Power => {
-                let how_many = 1 + self.rng.below(count as u64) as usize;
-                let torn = self.rng.percent(60);
-                let mut names = Vec::new();
-                let on = (one..count).chain(0..one).filter(|at| !self.is_down(cluster, *at));
-                for at in on.take(how_many).collect::<Vec<_>>() {
-                    cluster.cut_power(at, torn, &mut self.rng);
-                    self.down.push((at, now + outage + self.rng.below(300)));
-                    names.push(name(at));
-                }
-                Some(format!("{} loses power for {outage} ms, torn: {torn}", names.join(" ")))
+                self.plan_power_cut(one, outage, now);
+                None
             }
             Scenario::Early => {
                 let one = leader(cluster, &mut self.rng)?;
