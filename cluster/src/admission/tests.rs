@@ -11,6 +11,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::disks::Disks;
+use super::window::DiskWindow;
 use super::*;
 
 const MIB: u64 = 1 << 20;
@@ -282,4 +283,18 @@ fn copies_need_a_majority_and_fragments_all_but_nothing_waits_for_a_bypassed_nod
         let has_room = |needs_all| disks.have_room("ann", &demand(SMALL, 3, needs_all), Instant::now());
         assert_eq!([false, true].map(has_room), expected, "{reports:?}");
     }
+}
+
+#[test]
+fn a_window_does_not_run_away_on_a_busy_disk_that_reports_no_queue() {
+    let backlog = DiskBacklog { delay_ms: 0, cost_per_second: MIB, stalled_ms: 300 };
+    let mut window = DiskWindow::default();
+    for beat in 0..30 {
+        let now = Instant::now() + beat * HEARTBEAT;
+        window.adjust(backlog, 0, now);
+        while window.has_room(now) {
+            window.take(MIB);
+        }
+    }
+    assert_eq!(window.used(), 3 * MIB);
 }

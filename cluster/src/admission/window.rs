@@ -28,6 +28,11 @@ const GAIN: f64 = 0.25;
 const RATIO_MAX: f64 = 1.6;
 /// Each adjustment adds the work of this many seconds, which evens out the windows of busy gateways.
 const INCREMENT_SECONDS: f64 = 0.005;
+/// On a busy disk, a window does not grow beyond this many seconds of its rate. The delay misses the data that uploads
+/// still have in network buffers.
+const GROWTH_SECONDS_MAX: u64 = 3;
+/// A disk counts as busy for this long after a write has waited for it.
+const BUSY_FOR: Duration = Duration::from_millis(500);
 
 /// Amounts are in the unit of [`file_cost`](holdfast_wire::pressure::file_cost).
 #[derive(Debug)]
@@ -41,6 +46,7 @@ pub struct DiskWindow {
     cutoff: Duration,
     adjusted: Option<Instant>,
     released: Option<Instant>,
+    busy_until: Option<Instant>,
     congested_until: Option<Instant>,
 }
 
@@ -54,6 +60,7 @@ impl Default for DiskWindow {
             cutoff: DELAY_LIMIT,
             adjusted: None,
             released: None,
+            busy_until: None,
             congested_until: None,
         }
     }
@@ -104,9 +111,13 @@ impl DiskWindow {
     pub fn adjust(&mut self, backlog: DiskBacklog, random: u64, now: Instant) {
         self.delay = Duration::from_millis(backlog.delay_ms.into());
         self.cutoff = TARGET + (DELAY_LIMIT - TARGET) * (random % 100) as u32 / 100;
+        if self.delay.max(Duration::from_millis(backlog.stalled_ms.into())) > SHORT_DELAY / 3 {
+            self.busy_until = Some(now + BUSY_FOR);
+        }
         if self.delay > TARGET / 2 {
             self.congested_until = Some(now + CONGESTED_FOR);
         }
+
         if self.adjusted.is_none_or(|adjusted| now > adjusted + UNUSED_AFTER) {
             self.peak = self.used;
             self.size = self.used;
@@ -118,15 +129,18 @@ impl DiskWindow {
         let peak = self.peak as f64;
         let ratio = TARGET.div_duration_f64(self.delay).min(RATIO_MAX);
         let increment = (backlog.cost_per_second as f64 * INCREMENT_SECONDS).min(peak / 16.0);
-        self.size = ((1.0 - GAIN) * self.size as f64 + GAIN * ratio * peak + increment) as u64;
+        let steered = ((1.0 - GAIN) * self.size as f64 + GAIN * ratio * peak + increment) as u64;
 
-        let stalled = Duration::from_millis(backlog.stalled_ms.into());
+        self.size = if self.busy_until.is_some_and(|until| now < until) {
+            steered.min(self.size.max(backlog.cost_per_second.saturating_mul(GROWTH_SECONDS_MAX)))
+        } else if self.is_congested(now) {
+            steered
+        } else {
+            // The writes that fill the window are not waiting for this disk, but for their clients, for example.
+            steered.max(2 * self.peak)
+        };
         if !self.is_congested(now) {
             self.size = self.size.max((backlog.cost_per_second / 2).clamp(INITIAL_MIN, INITIAL_MAX));
-            // The writes that fill the window are not waiting for this disk, but for their clients, for example.
-            if self.delay.max(stalled) < SHORT_DELAY / 3 {
-                self.size = self.size.max(2 * self.peak);
-            }
         }
 
         self.peak = self.used;
