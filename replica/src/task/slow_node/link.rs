@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_cluster::shortage::{SLOWDOWN, WAIT_LIMIT_MS, limit_ms};
+use holdfast_cluster::shortage::{SLOWDOWN, WAIT_LIMIT_MS, is_short_of, limit_ms};
 use holdfast_cluster::worker::{Activity, Next, Worker};
 use holdfast_wire::heartbeat::Heartbeat;
 use holdfast_wire::id::NodeId;
@@ -136,29 +136,32 @@ impl LinkMonitor {
 
         let now = Instant::now();
         self.verdict.observe(finding, now);
-        // One bad route is not a slow link, so the test to the previous peer must have been long too.
-        let is_busy = self.reporter.health.waits().network_ms >= WAIT_LIMIT_MS;
-        if is_busy && self.verdict.needs_confirmation(now) {
+        // A slow link delays every test, unlike one bad route or a busy process.
+        if finding == Finding::Normal {
+            self.verdict.halve_suspicion();
+        }
+        if self.verdict.needs_confirmation(now) {
             self.verdict.confirm(true, now);
         }
 
         match finding {
             Finding::Slower(_) => Next::After(SUSPICIOUS_INTERVAL.saturating_sub(now - began)),
-            Finding::Normal if is_busy && self.are_peers_busy() => Next::After(BUSY_INTERVAL),
+            Finding::Normal if self.are_all_links_busy() => Next::After(BUSY_INTERVAL),
             Finding::Normal | Finding::Unknown => Next::Interval,
         }
     }
 
-    fn are_peers_busy(&self) -> bool {
-        let peers = self.peers();
-        peers.iter().filter_map(|peer| peer.load.pressure).all(|pressure| pressure.waits.network_ms >= WAIT_LIMIT_MS)
+    fn are_all_links_busy(&self) -> bool {
+        let peers = self.peers().into_iter().filter_map(|peer| Some(peer.load.pressure?.waits));
+        peers.chain([self.reporter.health.waits()]).all(|waits| is_short_of(&waits, Resource::Network))
     }
 
     async fn test(&mut self, len: usize, bytes_per_second: u64) -> Finding {
         let reporter = self.reporter.clone();
         let member = &*reporter.member;
         let peers = self.peers();
-        if peers.is_empty() {
+        // Without a processor, a test takes long on any link.
+        if peers.is_empty() || is_short_of(&reporter.health.waits(), Resource::Cpu) {
             self.record_wait(0);
             return Finding::Normal;
         }

@@ -103,8 +103,9 @@ impl SlowNodeMonitor {
     fn sample(&mut self) -> u32 {
         let reporter = &*self.reporter;
         let now = Instant::now();
-        let own_heartbeat = reporter.member.view().alive(reporter.member.id(), now).cloned();
-        let load = own_heartbeat.map(|heartbeat| heartbeat.load).unwrap_or_default();
+        let view = reporter.member.view();
+        let heard = view.node(reporter.member.id()).and_then(|node| node.heard.as_ref());
+        let load = heard.map(|heard| heard.heartbeat.load).unwrap_or_default();
 
         let mut round = Round {
             duration: now - self.sampled_at,

@@ -57,6 +57,10 @@ impl Verdict {
         }
     }
 
+    pub fn halve_suspicion(&mut self) {
+        self.suspicion /= 2;
+    }
+
     pub fn needs_confirmation(&self, now: Instant) -> bool {
         !self.is_slow && self.suspicion == SUSPICION_MAX && self.next_test <= Some(now)
     }
