@@ -5,7 +5,7 @@ use std::time::Duration;
 use holdfast_fragments::fanout::{FollowerHealth, FollowerPace};
 use holdfast_fragments::progress::queue_time;
 use holdfast_wire::id::{GroupId, NodeId};
-use holdfast_wire::pressure::{DELAY_LIMIT, PROGRESS_TIMEOUT, Resource};
+use holdfast_wire::pressure::{DELAY_LIMIT, Resource};
 use smallvec::SmallVec;
 use tokio::time::Instant;
 
@@ -13,16 +13,17 @@ use super::MembershipView;
 
 /// A shorter delay does not explain why a request takes seconds.
 pub const BUSY_DELAY: Duration = Duration::from_millis(250);
+/// A change of a bucket takes this many commits in a row, and its caller sees none of them.
+const ROOT_COMMITS: u32 = 4;
 
 impl MembershipView {
-    /// How long a write waits for a node's disks, in their queue or for a sync. Returns `None` if the node is down, or
-    /// its disks complete nothing.
+    /// How long a write waits for a node's disks, in their queue or for a sync. Returns `None` if the node is down,
+    /// which includes a hung disk.
     pub fn write_delay(&self, node: NodeId, now: Instant) -> Option<Duration> {
         let load = &self.alive(node, now)?.load;
         let backlog = load.pressure.map(|pressure| pressure.backlog).unwrap_or_default();
-        let stalled = Duration::from_millis(backlog.stalled_ms.into());
-        let delay = Duration::from_millis(backlog.delay_ms.into()).max(Duration::from_micros(load.sync_us.into()));
-        (stalled < PROGRESS_TIMEOUT).then_some(delay.max(stalled))
+        let queued = Duration::from_millis(backlog.delay_ms.max(backlog.stalled_ms).into());
+        Some(queued.max(Duration::from_micros(load.sync_us.into())))
     }
 
     /// The longest [delay](Self::write_delay) of a group's voters. Returns `None` unless a majority has one. Every node
@@ -32,7 +33,8 @@ impl MembershipView {
         if group != GroupId::ROOT {
             return Some(longest);
         }
-        self.nodes().filter_map(|node| self.write_delay(node.link.node, now)).max()
+        let longest = self.nodes().filter_map(|node| self.write_delay(node.link.node, now)).max()?;
+        Some(if longest < BUSY_DELAY { longest } else { longest * ROOT_COMMITS })
     }
 
     /// Lengthens the timeout of a single step by the time that it may spend in the queues of a group's disks.

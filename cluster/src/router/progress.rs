@@ -77,14 +77,7 @@ impl RequestProgress {
         let are_all_alive = || view.acting_voters(group).iter().all(|voter| view.write_delay(*voter, now).is_some());
         let delay = view.group_delay(group, now).filter(|_| !self.needs.all_voters || are_all_alive());
         self.clock.observe(delay, now);
-
-        // Cold reads of the index and a lack of CPU delay a write without a queue at the disk.
-        let is_applying = || {
-            let status = view.leader(group).and_then(|leader| view.alive(leader.node, now)?.status(group));
-            status.is_some_and(|status| status.applied < status.committed)
-        };
-        let has_waited = now >= self.began + BUSY_DELAY;
-        self.has_seen_work |= delay.is_some_and(|delay| delay >= BUSY_DELAY || has_waited && is_applying());
+        self.has_seen_work |= delay.is_some_and(|delay| delay >= BUSY_DELAY);
     }
 
     pub fn deadline(&self) -> Instant {

@@ -64,7 +64,7 @@ pub async fn abort_batch(member: &Member, AbortBatch { group, bucket }: AbortBat
     if !group.index().has_many_uploads(bucket).map_err(CallError::unavailable)? {
         return Ok(false);
     }
-    let deadline = Instant::now() + ATTEMPT_TIMEOUT;
+    let deadline = super::deadline(member, ATTEMPT_TIMEOUT);
     let proposed = group.propose(None, Command::AbortUploads { bucket }, AckMode::Majority, deadline).await?;
     Ok(proposed.outcome == CommandOutcome::Done)
 }

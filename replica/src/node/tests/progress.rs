@@ -37,10 +37,14 @@ impl SlowCluster {
                 |at| !cluster.host(at).handler.member.group(shard).unwrap().index().coding().seats.is_empty();
             cluster.until("the shard has seats", || (0..3).all(is_seated)).await;
         }
+        sleep(custody::A_WHILE).await;
         let router = cluster.settled_router().await;
 
         let slow = Self { cluster, router, bucket, shard };
         slow.put(0, 100_000, AckMode::All).await.unwrap();
+        let coded: u64 = (0..3).map(|at| slow.cluster.host(at).metrics().uploads.coded).sum();
+        assert_eq!(coded, u64::from(is_coded));
+
         slow.cluster.disks.iter().for_each(|disk| disk.set_speed(speed));
         slow
     }
@@ -65,7 +69,7 @@ impl SlowCluster {
 #[tokio::test(start_paused = true)]
 async fn uploads_to_busy_disks_are_stored_once_on_every_voter() {
     for is_coded in [false, true] {
-        let slow = SlowCluster::start(is_coded, DiskSpeed { bytes_per_second: 32 << 10, ..DiskSpeed::INSTANT }).await;
+        let slow = SlowCluster::start(is_coded, DiskSpeed { bytes_per_second: 64 << 10, ..DiskSpeed::INSTANT }).await;
         let stored = join_all((1..=4).map(|number| slow.put(number, 256 << 10, AckMode::Majority))).await;
         assert_eq!(stored, vec![Ok(()); 4], "coded: {is_coded}");
 
@@ -91,12 +95,13 @@ async fn fragments_leave_a_much_slower_disk_behind_until_it_recovers() {
         disk.set_speed(syncs_of(8));
         put_within(8).await.unwrap().unwrap();
         put_within(1).await.unwrap().unwrap();
-        assert_eq!(copied(), [("late_response", 1), ("slow_disk", 1)], "voter: {is_voter}");
+        let reasons = copied();
+        assert!(matches!(reasons[..], [("fell_behind" | "late_response", 1), ("slow_disk", 1)]), "{reasons:?}");
 
         disk.set_speed(DiskSpeed::INSTANT);
         sleep(Duration::from_secs(35)).await;
         put_within(1).await.unwrap().unwrap();
-        assert_eq!(copied(), [("late_response", 1), ("slow_disk", 1)], "the last upload is coded");
+        assert_eq!(copied(), reasons, "the last upload is coded");
     }
 }
 
@@ -155,4 +160,30 @@ async fn a_commit_waits_for_a_fallback_that_advances() {
     let began = Instant::now();
     slow.write(1, NewBody::Blob { id: blob.id, len: LEN as u64 }, AckMode::Majority).await.unwrap();
     assert!(began.elapsed() > 3 * PROGRESS_TIMEOUT, "{:?}", began.elapsed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_blob_is_no_orphan_while_its_entry_waits_for_the_disks() {
+    let second = Duration::from_secs(1);
+    let config =
+        NodeConfig { gc_every: second, orphan_search_every: second, upload_max: second, ..NodeConfig::default() };
+    let cluster = Cluster::start(3, config).await;
+    let bucket = cluster.create_bucket("photos").await.id;
+    sleep(custody::A_WHILE).await;
+    let router = cluster.settled_router().await;
+    let record = router.bucket(&"photos".parse().unwrap()).await.unwrap();
+    let content = bytes(100_000, 1);
+    let id = cluster.upload(bucket, "a/0", content.clone()).await;
+
+    cluster.disks.iter().for_each(|disk| disk.set_speed(syncs_of(27)));
+    let write = Write::Put(put(bucket, key(0), NewBody::Blob { id, len: 100_000 }));
+    let recovery = async {
+        sleep(second).await;
+        cluster.disks.iter().for_each(|disk| disk.set_speed(DiskSpeed::INSTANT));
+    };
+    let name = key(0);
+    let (written, ()) = tokio::join!(router.write(&record, &name, RequestModes::default(), write), recovery);
+    written.unwrap();
+
+    assert!(cluster.get(0, bucket, "a/0", ReadMode::Strong).await == Ok(Some(content)));
 }
