@@ -45,6 +45,11 @@ impl Simulation {
         self.sound()
     }
 
+    /// Its remainders select a script's parameters. The seeds of CI are multiples of 20, and would all select the same.
+    fn variant(&self) -> u64 {
+        self.cluster.setup.seed + self.cluster.setup.seed / 97
+    }
+
     /// Creates the bucket, and stores a few objects for the readers.
     fn prepare_load(&mut self) -> Result<SimLoad, String> {
         let load = SimLoad::new(&self.cluster);

@@ -17,7 +17,7 @@ const USUAL_LOAD: f64 = 0.4;
 const RAMP_MS: u64 = 10_000;
 const RECOVERY_MS: u64 = 30_000;
 
-/// Any twenty consecutive seeds have every kind of upload at every load.
+/// Any twenty consecutive variants have every kind of upload at every load.
 #[derive(Clone, Copy, Debug)]
 struct OverloadPlan {
     len: usize,
@@ -31,13 +31,13 @@ struct OverloadPlan {
 
 impl OverloadPlan {
     /// The disks are far slower than real ones, because every request costs CPU time.
-    fn of(seed: u64) -> Self {
+    fn of(variant: u64) -> Self {
         let unlimited = DiskSpeed { sync: Duration::from_millis(2), ..DiskSpeed::INSTANT };
         let at_rate = |kib: u64| DiskSpeed { bytes_per_second: kib << 10, ..unlimited };
-        let (factor, timeout_s) = [(5.0, 10), (2.0, 60), (20.0, 10), (10.0, 60), (3.0, 15)][seed as usize / 4 % 5];
+        let (factor, timeout_s) = [(5.0, 10), (2.0, 60), (20.0, 10), (10.0, 60), (3.0, 15)][variant as usize / 4 % 5];
         let client_timeout = Duration::from_secs(timeout_s);
         let plan = Self { len: BLOB, speed: at_rate(256), factor, client_timeout, window_ms: 25_000 };
-        match seed % 4 {
+        match variant % 4 {
             1 => plan,
             2 => Self { speed: DiskSpeed { iops: 15, ..unlimited }, ..plan },
             3 => Self { len: 60 << 10, ..plan },
@@ -48,7 +48,7 @@ impl OverloadPlan {
 
 impl Simulation {
     pub(super) fn overload(&mut self, load: &SimLoad) -> Result<(), String> {
-        let plan = OverloadPlan::of(self.cluster.setup.seed);
+        let plan = OverloadPlan::of(self.variant());
         let upload = LoadRequest::Put(plan.len);
         self.note(format!("{plan:?}"));
         self.throttle(0..self.cluster.machines.len(), plan.speed);

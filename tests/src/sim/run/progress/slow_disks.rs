@@ -19,12 +19,12 @@ const BYPASSED_WITHIN: u64 = 15_000;
 
 impl Simulation {
     pub(super) fn slow_syncs(&mut self, load: &SimLoad) -> Result<(), String> {
-        let seed = self.cluster.setup.seed;
-        let jitter_ms = [200, 0][seed as usize % 2];
+        let variant = self.variant();
+        let jitter_ms = [200, 0][variant as usize % 2];
         let speed = DiskSpeed { jitter: Duration::from_millis(jitter_ms), ..with_syncs_of(1000 - jitter_ms / 2) };
         let terms = self.terms();
         self.throttle(0..self.cluster.machines.len(), speed);
-        for _ in 0..=seed % 3 {
+        for _ in 0..=variant % 3 {
             self.start_clients(load, &MIXED_LOAD);
         }
 
@@ -41,12 +41,15 @@ impl Simulation {
     }
 
     pub(super) fn failover_beside_slow_voter(&mut self, load: &SimLoad) -> Result<(), String> {
-        let seed = self.cluster.setup.seed;
-        let mut rng = Rng::new(seed ^ 0x766f_7465_7200_0000);
-        let sync_ms = [5, 400, 1000, 150, 2000][seed as usize % 5];
+        let variant = self.variant();
+        let mut rng = Rng::new(variant ^ 0x766f_7465_7200_0000);
+        let sync_ms = [5, 400, 1000, 150, 2000][variant as usize % 5];
         let count = self.cluster.machines.len();
         let follower = (self.shard_leader()? + 1 + rng.below(count as u64 - 1) as usize) % count;
-        self.throttle(if seed.is_multiple_of(3) { 0..count } else { follower..follower + 1 }, with_syncs_of(sync_ms));
+        self.throttle(
+            if variant.is_multiple_of(3) { 0..count } else { follower..follower + 1 },
+            with_syncs_of(sync_ms),
+        );
         self.start_clients(load, &[LoadRequest::Put(SMALL); 3]);
         // The slow node has been noticed in some seeds, and not in others.
         self.observe(load, 500 + rng.below(10_000))?;
@@ -82,7 +85,7 @@ impl Simulation {
             DiskSpeed { bytes_per_second: 64 << 10, ..DiskSpeed::INSTANT },
             DiskSpeed { read: Duration::from_millis(300), ..DiskSpeed::INSTANT },
         ];
-        self.throttle([slow], speeds[self.cluster.setup.seed as usize % speeds.len()]);
+        self.throttle([slow], speeds[self.variant() as usize % speeds.len()]);
         check_success(&self.observe(load, BYPASSED_WITHIN)?)?;
 
         let mut bypassed = Vec::new();
