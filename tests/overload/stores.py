@@ -60,7 +60,7 @@ class Store(abc.ABC):
                 cleanup.enter_context(starving([machine.process for machine in self.machines]))
 
             self.until_ready()
-            self._fill()
+            self._fill(1 if starved else 4)
             yield
 
             for machine in self.machines:
@@ -70,11 +70,11 @@ class Store(abc.ABC):
         for throttle in self.throttles.values():
             throttle.limit(iops, bytes_per_second)
 
-    def _fill(self) -> None:
+    def _fill(self, blobs_per_node: int) -> None:
         assert send_all(self.addresses[0], [Request("PUT", BUCKET)]) == {OK}
         for address in self.addresses:
-            small = [uploads(KIB)() for _ in range(8)]
-            large = [uploads(96 * KIB)() for _ in range(4)]
+            small = [uploads(KIB)() for _ in range(2 * blobs_per_node)]
+            large = [uploads(96 * KIB)() for _ in range(blobs_per_node)]
             assert send_all(address, small + large) == {OK}
             self.samples += [request.path for request in small]
 

@@ -1,4 +1,4 @@
-"""Slow is not dead: three nodes keep working on overloaded disks, with slow syncs, beside a slow node, and short of CPU.
+"""Slow is not dead: three nodes keep working with overloaded disks, slow syncs, a slow node, or too little CPU.
 
 The disks are so slow that even an unoptimized program waits for them, and not for the CPU.
 """
