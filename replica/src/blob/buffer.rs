@@ -112,8 +112,13 @@ impl BufferBatch {
 
     /// Removes and returns the full buffers.
     pub fn take_full(&mut self) -> Self {
-        let full = self.len / RUN;
-        self.len %= RUN;
+        self.take_full_up_to(usize::MAX)
+    }
+
+    /// As [`take_full`](Self::take_full), for as many as fit in `bytes`, or else for one.
+    pub fn take_full_up_to(&mut self, bytes: usize) -> Self {
+        let full = self.len.min(bytes.max(RUN)) / RUN;
+        self.len -= full * RUN;
         Self { runs: self.runs.drain(..full).collect(), len: full * RUN }
     }
 

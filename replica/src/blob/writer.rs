@@ -171,10 +171,12 @@ impl BlobWriter {
     pub async fn ready(&mut self) -> Result<(), BlobError> {
         while !self.has_room() {
             let mut staged = self.staged().await?;
+            let job_bytes = self.claim.shared.queue.job_bytes();
             // Create the file before reading more, so that a failing disk is detected while the upload can still be
             // retried on another node.
-            let runs = if staged.is_made() { self.batch.take_full() } else { BufferBatch::default() };
+            let runs = if staged.is_made() { self.batch.take_full_up_to(job_bytes) } else { BufferBatch::default() };
             let job = if staged.is_made() { DiskJob::write(runs.len()) } else { DiskJob::CREATE };
+            let job = job.followed_by(self.batch.len().max(runs.len()));
             let shared = self.claim.shared.clone();
             self.limit = share(&shared);
             let work = move || staged.write(&runs).map(|()| staged);

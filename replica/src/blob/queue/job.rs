@@ -18,21 +18,28 @@ pub struct DiskJob {
     pub(super) kind: JobKind,
     /// In the unit of [`file_cost`].
     pub(super) cost: u64,
+    /// The cost of the file's later jobs, as far as it is foreseeable. It counts only towards the delay.
+    pub(super) later_cost: u64,
     /// Whether the job creates its file.
     pub(super) is_first: bool,
 }
 
 impl DiskJob {
     /// Creates an empty file. Its last job carries the cost of that.
-    pub const CREATE: Self = Self { kind: JobKind::Create, cost: 0, is_first: true };
+    pub const CREATE: Self = Self { kind: JobKind::Create, cost: 0, later_cost: 0, is_first: true };
     /// Stores nothing. It is charged like a read of medium size.
-    pub const OTHER: Self = Self { kind: JobKind::Other, cost: file_cost(256 << 10), is_first: false };
+    pub const OTHER: Self = Self { kind: JobKind::Other, cost: file_cost(256 << 10), later_cost: 0, is_first: false };
 
     pub fn write(bytes: usize) -> Self {
-        Self { kind: JobKind::Write, cost: bytes as u64, is_first: false }
+        Self { kind: JobKind::Write, cost: bytes as u64, later_cost: 0, is_first: false }
     }
 
     pub fn finish(bytes: usize, has_file: bool) -> Self {
-        Self { kind: JobKind::Finish, cost: file_cost(bytes as u64), is_first: !has_file }
+        Self { kind: JobKind::Finish, cost: file_cost(bytes as u64), later_cost: 0, is_first: !has_file }
+    }
+
+    /// Announces that the file has about `bytes` more, and its syncs.
+    pub fn followed_by(self, bytes: usize) -> Self {
+        Self { later_cost: file_cost(bytes as u64), ..self }
     }
 }

@@ -5,12 +5,16 @@
 
 use std::time::Duration;
 
-use super::job::JobKind;
+use super::job::{DiskJob, JobKind};
 
 /// Jobs that take no longer than this never lower the limit.
 pub(super) const TARGET: Duration = Duration::from_millis(200);
 /// One job can pass another that hangs, and the device does not idle between two.
-pub(super) const LEAST: usize = 2;
+const LEAST: usize = 2;
+/// With this limit or less, jobs get smaller.
+pub(super) const FEW: usize = 4;
+/// A slow job above this cost may have waited for a throttle.
+const LARGE_COST: u64 = 640 << 10;
 /// Keeps the usual lanes busy.
 const USUAL: usize = 16;
 /// The limit for a disk with a long latency.
@@ -71,8 +75,8 @@ impl InFlightLimit {
         self.allowed() > TARGET
     }
 
-    pub fn observe(&mut self, kind: JobKind, sample: JobSample) {
-        let times = match kind {
+    pub fn observe(&mut self, job: DiskJob, sample: JobSample) {
+        let times = match job.kind {
             JobKind::Write => &mut self.writes,
             JobKind::Finish => &mut self.finishes,
             JobKind::Create | JobKind::Other => return,
@@ -81,8 +85,15 @@ impl InFlightLimit {
 
         times.mean = (3 * times.mean + sample.took) / 4;
         if running <= LEAST {
-            times.latency = sample.took;
             times.mean = sample.took;
+            let may_be_throttled = job.cost > LARGE_COST && sample.took > TARGET;
+            if may_be_throttled {
+                self.jobs = self.jobs.min(FEW);
+            }
+            // Such writes shrink until they show the latency. Slow syncs need not make any job smaller.
+            if !may_be_throttled || job.kind == JobKind::Finish {
+                times.latency = sample.took;
+            }
             if let Some(suspect) = times.suspect.take() {
                 self.jobs = self.jobs.max(times.fitting(suspect.running_at_start, suspect.took) as usize);
             }
@@ -101,7 +112,7 @@ impl InFlightLimit {
         }
 
         // Small blobs have no separate writes, which would correct that latency after a stall.
-        if kind == JobKind::Finish {
+        if job.kind == JobKind::Finish {
             self.writes.latency = self.writes.latency.min(self.finishes.mean);
         }
         self.jobs = self.jobs.clamp(LEAST, if self.has_long_latency() { MOST_JOBS } else { USUAL });

@@ -8,6 +8,8 @@ use tokio::time::Instant;
 /// period and the current one. A moving average would need too long to forget a rate that was a thousand times as high.
 const PERIOD: Duration = Duration::from_secs(1);
 const PERIOD_JOBS: u32 = 64;
+/// Jobs end out of order, so a period lasts longer if it has fewer of them than this.
+const PERIOD_JOBS_MIN: u32 = 4;
 /// After this long without a job, the rate is unknown.
 const RATE_LIFETIME: Duration = Duration::from_secs(10);
 
@@ -53,7 +55,8 @@ impl WorkMeter {
 
         self.totals.cost += cost;
         self.period_jobs += 1;
-        if self.period_jobs >= PERIOD_JOBS || busy >= self.period_start.busy + PERIOD {
+        let is_over = self.period_jobs >= PERIOD_JOBS_MIN && busy >= self.period_start.busy + PERIOD;
+        if is_over || self.period_jobs >= PERIOD_JOBS {
             self.last_period_start = self.period_start;
             self.period_start = Totals { busy, cost: self.totals.cost };
             self.period_jobs = 0;
@@ -98,8 +101,8 @@ mod tests {
         assert_eq!(meter.busy_time(at(3)), Duration::from_secs(3));
         assert_eq!(meter.rate(at(3)), 200);
 
-        meter.leave(50, at(3));
+        meter.leave(300, at(3));
         assert_eq!(meter.busy_time(at(4)), Duration::from_secs(3));
-        assert_eq!([meter.rate(at(4)), meter.rate(at(20))], [50, 0]);
+        assert_eq!([meter.rate(at(4)), meter.rate(at(20))], [300, 0]);
     }
 }

@@ -103,8 +103,11 @@ impl QueuedLanes {
 
     /// Runs `work` without a turn and without a waiter.
     pub fn detach(&self, work: impl FnOnce() + Send + 'static) {
-        // Polling once submits the job.
-        let _: Option<()> = self.lanes.run(work).now_or_never();
+        let (lane, occupancy) = self.lanes.occupy(false);
+        lane.submit(Box::new(move || {
+            work();
+            drop(occupancy);
+        }));
     }
 }
 

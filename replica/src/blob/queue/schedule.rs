@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::class::WorkClass;
 use super::job::{DiskJob, JobKind};
-use super::limit::{InFlightLimit, JobSample, LEAST, TARGET};
+use super::limit::{FEW, InFlightLimit, JobSample, TARGET};
 use super::meter::WorkMeter;
 
 /// The jobs of begun files overtake a new file for this long. Without a bound, long uploads would starve short ones.
@@ -93,7 +93,7 @@ impl<T> Schedule<T> {
         let ticket = Ticket { due: if job.is_first { now + HEAD_START } else { now }, serial: self.serial };
 
         let queue = &mut self.classes[class as usize];
-        queue.waiting_cost += job.cost;
+        queue.waiting_cost += job.cost + job.later_cost;
         queue.waiting.insert(ticket, WaitingJob { job, arrived: now, payload });
         ticket
     }
@@ -102,7 +102,7 @@ impl<T> Schedule<T> {
     pub fn cancel(&mut self, class: WorkClass, ticket: Ticket, now: Instant) -> Option<T> {
         let queue = &mut self.classes[class as usize];
         let WaitingJob { job, payload, .. } = queue.waiting.remove(&ticket)?;
-        queue.waiting_cost -= job.cost;
+        queue.waiting_cost -= job.cost + job.later_cost;
         self.meters(class, job).for_each(|meter| meter.leave(0, now));
         Some(payload)
     }
@@ -112,7 +112,7 @@ impl<T> Schedule<T> {
         let class = self.next_class()?;
         let queue = &mut self.classes[class as usize];
         let (_, WaitingJob { job, payload, .. }) = queue.waiting.pop_first()?;
-        queue.waiting_cost -= job.cost;
+        queue.waiting_cost -= job.cost + job.later_cost;
         Some((self.start(class, job, now), payload))
     }
 
@@ -122,7 +122,7 @@ impl<T> Schedule<T> {
         // Coding runs at a low CPU priority, so its times say little about the disk.
         if class != WorkClass::Maintenance {
             let sample = JobSample { took: now - started, running_at_start, running_at_end: self.running() };
-            self.limit.observe(job.kind, sample);
+            self.limit.observe(job, sample);
         }
 
         let queue = &mut self.classes[class as usize];
@@ -158,12 +158,12 @@ impl<T> Schedule<T> {
 
     /// The most bytes that one job should write. Jobs shrink only once their number can hardly fall further.
     pub fn job_bytes(&self, now: Instant) -> usize {
-        if self.limit.jobs() > 2 * LEAST {
+        if self.limit.jobs() > FEW {
             return usize::MAX;
         }
         match self.all_writes.rate(now) {
             0 => usize::MAX,
-            rate => (rate as f64 * TARGET.as_secs_f64()) as usize,
+            rate => (rate as f64 * TARGET.as_secs_f64()) as usize / FEW,
         }
     }
 

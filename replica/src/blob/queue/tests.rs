@@ -124,6 +124,18 @@ async fn long_uploads_starve_neither_the_log_nor_a_new_file() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_burst_of_large_files_waits_outside_a_throttled_device_and_shows_at_once() {
+    let mut disk = LoadedDisk::new(DiskSpeed { bytes_per_second: 512 << 10, ..DiskSpeed::INSTANT }).await;
+    put(&disk.store, BlobId(1), 1100 * KIB).await;
+    disk.write(WorkClass::Client, 10, 1100 * KIB);
+    sleep(SECOND / 5).await;
+    assert!(disk.delay_ms() >= 3000, "{} ms", disk.delay_ms());
+
+    let sync = disk.longest_log_sync().await;
+    assert!(sync < 4 * SECOND, "{sync:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn slow_syncs_that_run_in_parallel_are_no_backlog() {
     for jitter in [Duration::ZERO, SECOND / 2] {
         let mut disk = LoadedDisk::new(FAST).await;
