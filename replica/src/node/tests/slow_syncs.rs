@@ -108,6 +108,27 @@ async fn a_transfer_reaches_its_target_and_waits_only_for_a_quorum_of_disks() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_slow_voter_catches_up_by_a_snapshot_and_carries_the_quorum() {
+    let (mut cluster, nodes) = started().await;
+    let leader = cluster.group(nodes[0]).unwrap();
+    let term = leader.status().term;
+    cluster.kill(nodes[2]);
+    commit(&leader).await.unwrap();
+    let missed = commit(&leader).await.unwrap();
+    leader.snapshot_and_purge(missed).await.unwrap();
+    cluster.until("the log is purged", || leader.log().first_index() > missed).await;
+
+    cluster.start_node(nodes[2]).await;
+    delay_syncs(&cluster, nodes, [0, 0, 3000]);
+    cluster.until("the leader reaches it", || cluster.group(nodes[2]).is_some_and(|group| group.is_reached())).await;
+    cluster.kill(nodes[1]);
+    for _ in 0..2 {
+        commit(&leader).await.unwrap();
+    }
+    assert_eq!(leader.status().term, term);
+}
+
+#[tokio::test(start_paused = true)]
 async fn stalls_of_all_processes_cause_no_election() {
     let (cluster, nodes) = started().await;
     let before = terms(&cluster);

@@ -175,7 +175,12 @@ impl Crashing {
     async fn attempt(&self, call: &Call) -> io::Result<()> {
         let mut store = self.store();
         match call {
-            Call::Vote(vote) => store.save_vote(vote).await,
+            Call::Vote(vote) => {
+                // Only the mark that a durable vote has won may become durable later.
+                let is_mark = store.read_vote().await?.is_some_and(|known| known.leader_id == vote.leader_id);
+                store.save_vote(vote).await?;
+                if is_mark { store.log().flushed().await } else { Ok(()) }
+            }
             Call::Committed(committed) => {
                 store.save_committed(*committed).await?;
                 store.log().flushed().await
