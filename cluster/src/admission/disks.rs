@@ -47,7 +47,7 @@ impl Disk {
     fn passes_long_uploads(&self, tenant: &str, kind: WorkKind) -> bool {
         let mut others =
             self.long_uploads.iter().filter(|(name, _)| kind != WorkKind::LongUpload || ***name != *tenant);
-        others.any(|(_, held)| 3 * held > 2 * self.window.used())
+        self.window.may_be_exceeded() && others.any(|(_, held)| 3 * held > 2 * self.window.used())
     }
 }
 
@@ -105,9 +105,12 @@ impl Disks {
         });
     }
 
-    /// See [`DiskWindow::grow`].
-    pub fn grow(&mut self, Demand { disks, work }: &Demand, now: Instant) {
-        self.update(disks, |disk| disk.window.grow(work.charge, now));
+    pub fn note_written(&mut self, Demand { disks, work }: &Demand, began: Instant, now: Instant) {
+        self.update(disks, |disk| disk.window.note_written(work.pending, began, now));
+    }
+
+    pub fn note_abandoned(&mut self, disks: &DiskSet, began: Instant, now: Instant) {
+        self.update(disks, |disk| disk.window.note_abandoned(began, now));
     }
 
     fn of(&self, set: &DiskSet) -> impl Iterator<Item = &Disk> {

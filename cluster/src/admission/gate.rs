@@ -12,7 +12,6 @@ use tokio::time::{Instant, sleep};
 use super::demand::{Demand, DiskSet};
 use super::disks::DiskReport;
 use super::queue::{Room, Ticket, WriteQueue};
-use super::window::SHORT_DELAY;
 use super::writer::{Writer, current_writer};
 
 /// How long a write waits. Most clients time out after 30 seconds or more.
@@ -162,10 +161,11 @@ impl Drop for DiskPermit<'_> {
         let Some((demand, room)) = &self.held else { return };
 
         let now = Instant::now();
-        let is_quick = self.outcome == Outcome::Written && now < self.began + SHORT_DELAY;
         let mut queue = self.gate.queue.lock();
-        if is_quick && *room == Room::Windows {
-            queue.disks.grow(demand, now);
+        match (*room, self.outcome) {
+            (Room::Windows, Outcome::Written) => queue.disks.note_written(demand, self.began, now),
+            (Room::Windows, Outcome::Abandoned) => queue.disks.note_abandoned(&demand.disks, self.began, now),
+            (Room::Windows, Outcome::Failed) | (Room::Reserve, _) => {}
         }
         queue.release(&self.tenant, demand, *room, now);
     }

@@ -217,6 +217,16 @@ async fn impatient_clients_get_most_of_the_rate_after_a_throttle_has_begun() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn uploads_that_outlast_their_clients_at_the_target_delay_shrink_the_window() {
+    let mut model = Model::new(1, 16 * file_cost(MIB), HEARTBEAT);
+    let tally = model.start(60, Client { len: 8 * MIB, timeout: 4 * SECOND, ..PATIENT });
+    sleep(30 * SECOND).await;
+
+    let (stored, _) = model.measure(&tally).await;
+    assert!(stored >= 96, "{stored} of 120");
+}
+
+#[tokio::test(start_paused = true)]
 async fn slow_clients_and_long_parallel_syncs_do_not_limit_an_idle_disk() {
     let mut model = Model::new(1, 10_000 * MIB, HEARTBEAT);
     let tally = model.start(200, Client { latency: 60 * SECOND, ..PATIENT });

@@ -10,9 +10,11 @@ use holdfast_wire::pressure::{DELAY_LIMIT, DiskBacklog, PROGRESS_TIMEOUT};
 use tokio::time::Instant;
 
 /// The delay under overload. It keeps the disk busy, and lets a write end before an impatient client gives up.
-const TARGET: Duration = Duration::from_millis(DELAY_LIMIT.as_millis() as u64 / 2);
+const TARGET: Duration = Duration::from_millis(700);
+/// No exception lets a write begin above this delay.
+const DELAY_MAX: Duration = Duration::from_secs(PROGRESS_TIMEOUT.as_secs() / 2);
 /// A disk with a shorter delay has capacity to spare, and so has one that completes a write in this time.
-pub const SHORT_DELAY: Duration = Duration::from_millis(150);
+const SHORT_DELAY: Duration = Duration::from_millis(150);
 /// A heartbeat that follows an adjustment more closely than this does not show its effect.
 const ADJUST_INTERVAL: Duration = Duration::from_millis(150);
 /// A disk counts as congested for this long after its delay has exceeded half of the target.
@@ -33,11 +35,17 @@ const INCREMENT_SECONDS: f64 = 0.005;
 const GROWTH_SECONDS_MAX: u64 = 3;
 /// A disk counts as busy for this long after a write has waited for it.
 const BUSY_FOR: Duration = Duration::from_millis(500);
+/// A lowered ceiling rises by one part in this many with each round of writes.
+const CEILING_RECOVERY: u64 = 16;
 
 /// Amounts are in the unit of [`file_cost`](holdfast_wire::pressure::file_cost).
 #[derive(Debug)]
 pub struct DiskWindow {
     size: u64,
+    /// Limits the size after clients have given up writes that had begun.
+    ceiling: u64,
+    /// When the ceiling was last lowered.
+    lowered: Option<Instant>,
     used: u64,
     /// The most that was used since the last adjustment.
     peak: u64,
@@ -54,6 +62,8 @@ impl Default for DiskWindow {
     fn default() -> Self {
         Self {
             size: INITIAL_MIN,
+            ceiling: u64::MAX,
+            lowered: None,
             used: 0,
             peak: 0,
             delay: Duration::ZERO,
@@ -78,12 +88,16 @@ impl DiskWindow {
     /// Whether a write may begin. One of any size does, so that small ones cannot starve it.
     pub fn has_room(&self, now: Instant) -> bool {
         if self.used > 0 {
-            return self.used < self.size && self.delay <= self.cutoff;
+            return self.used < self.size.min(self.ceiling) && self.delay <= self.cutoff;
         }
 
         // The long uploads of other gateways can keep the delay high for hours.
         let unused_for = self.released.map_or(PROGRESS_TIMEOUT, |released| now - released);
-        self.delay <= (self.cutoff + unused_for / 2).min(PROGRESS_TIMEOUT / 2)
+        self.delay <= (self.cutoff + unused_for / 2).min(DELAY_MAX)
+    }
+
+    pub fn may_be_exceeded(&self) -> bool {
+        self.delay <= DELAY_MAX
     }
 
     pub fn take(&mut self, cost: u64) {
@@ -96,10 +110,22 @@ impl DiskWindow {
         self.released = Some(now);
     }
 
-    /// Records that work was done within [`SHORT_DELAY`]. A fast disk thus doubles its window with each round of writes.
-    pub fn grow(&mut self, cost: u64, now: Instant) {
-        if !self.is_congested(now) && self.size < 2 * self.peak {
+    /// A fast disk doubles its window with each round of writes.
+    pub fn note_written(&mut self, cost: u64, began: Instant, now: Instant) {
+        let is_quick = now < began + SHORT_DELAY;
+        if is_quick && !self.is_congested(now) && self.size < 2 * self.peak {
             self.size += cost;
+        }
+        self.ceiling = self.ceiling.saturating_add(if is_quick { cost } else { cost / CEILING_RECOVERY });
+    }
+
+    /// A write passes several queues in turn, so it can outlast its client although the delay is on target. As with a
+    /// lost packet in TCP, that halves the window, once for each round of writes.
+    pub fn note_abandoned(&mut self, began: Instant, now: Instant) {
+        let is_new_round = self.lowered.is_none_or(|lowered| began > lowered);
+        if is_new_round && self.is_congested(now) && now > began + DELAY_LIMIT {
+            self.ceiling = self.ceiling.min(self.used) / 2;
+            self.lowered = Some(now);
         }
     }
 
@@ -131,14 +157,16 @@ impl DiskWindow {
         let increment = (backlog.cost_per_second as f64 * INCREMENT_SECONDS).min(peak / 16.0);
         let steered = ((1.0 - GAIN) * self.size as f64 + GAIN * ratio * peak + increment) as u64;
 
-        self.size = if self.busy_until.is_some_and(|until| now < until) {
-            steered.min(self.size.max(backlog.cost_per_second.saturating_mul(GROWTH_SECONDS_MAX)))
+        if self.busy_until.is_some_and(|until| now < until) {
+            self.size = steered.min(self.size.max(backlog.cost_per_second.saturating_mul(GROWTH_SECONDS_MAX)));
         } else if self.is_congested(now) {
-            steered
+            self.size = steered;
+            self.ceiling = self.ceiling.max(steered);
         } else {
             // The writes that fill the window are not waiting for this disk, but for their clients, for example.
-            steered.max(2 * self.peak)
-        };
+            self.size = steered.max(2 * self.peak);
+            self.ceiling = u64::MAX;
+        }
         if !self.is_congested(now) {
             self.size = self.size.max((backlog.cost_per_second / 2).clamp(INITIAL_MIN, INITIAL_MAX));
         }

@@ -126,7 +126,8 @@ pub async fn objects(
 
     // The shard of the first key stands for all, so that a refusal is a 503 for the whole request.
     let first = entries.iter().find_map(|entry| entry.planned.as_ref()).map(|delete| delete.key.clone());
-    let work = DiskWork::entry(entries.len(), 0);
+    let key_bytes = entries.iter().map(|entry| entry.named.key.as_str().len() as u64).sum();
+    let work = DiskWork::entry(entries.len(), key_bytes);
     let deleting = Box::pin(s3.router.delete_many(once, &bucket, modes, entries, bypass_governance));
     let answers = match first {
         Some(key) => s3
