@@ -104,8 +104,8 @@ enum Symptom {
 }
 
 fn symptoms(pressure: Pressure) -> impl Iterator<Item = Symptom> {
-    // Gateways steer the delay towards half of its limit, and it swings around that.
-    let has_backlog = u128::from(pressure.backlog.delay_ms) >= DELAY_LIMIT.as_millis() / 4;
+    // Gateways steer the delay well below its limit, and it swings.
+    let has_backlog = u128::from(pressure.backlog.delay_ms) >= DELAY_LIMIT.as_millis() / 8;
     let scarce = RESOURCES.into_iter().filter(move |resource| is_short_of(&pressure.waits, *resource));
 
     scarce
