@@ -155,10 +155,10 @@ impl Index {
             _ => None,
         };
 
-        let needs_others = removed.is_some() || current.is_none() || bucket.configuration.lifecycle.is_some();
-        if needs_others && bucket.versioning() != Versioning::Off {
+        if removed.is_some() || bucket.versioning() != Versioning::Off {
             // The second takes the place of the first if that is removed.
-            rows.under(&key::versions_of(bucket.id, name)).take(2).try_for_each(|row| row.map(drop))?;
+            let count = if removed.is_some() { 2 } else { 1 };
+            rows.under(&key::versions_of(bucket.id, name)).take(count).try_for_each(|row| row.map(drop))?;
         }
         if let Some(seq) = removed
             && let Some(object) = versions::by_seq(rows, bucket.id, name, seq)?
