@@ -36,6 +36,11 @@ pub fn limit_ms(resource: Resource, cpu_ms: u32) -> u32 {
     WAIT_LIMIT_MS.max(cpu_ms.saturating_mul(CPU_WAITS_PER_CALL))
 }
 
+/// The shortest wait for a disk that makes a node slow beside faster peers. An upload waits for two syncs in a row.
+pub fn slow_disk_limit_ms(cpu_ms: u32) -> u32 {
+    (WAIT_LIMIT_MS / 2).max(cpu_ms.saturating_mul(CPU_WAITS_PER_CALL))
+}
+
 /// Whether a node has waited long for `resource` during the last few seconds.
 pub fn is_short_of(waits: &Waits, resource: Resource) -> bool {
     let limit_ms = limit_ms(resource, waits.cpu_ms);

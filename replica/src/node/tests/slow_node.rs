@@ -52,7 +52,8 @@ impl WritingCluster {
 async fn a_slow_disk_leads_nothing_until_it_recovers_even_without_load() {
     let long_syncs = DiskSpeed { sync: Duration::from_secs(2), ..DiskSpeed::INSTANT };
     let throttled = DiskSpeed { bytes_per_second: 100_000, ..DiskSpeed::INSTANT };
-    for speed in [long_syncs, throttled] {
+    let short_syncs = DiskSpeed { sync: Duration::from_millis(70), ..DiskSpeed::INSTANT };
+    for speed in [long_syncs, short_syncs, throttled] {
         let writing = WritingCluster::start().await;
         writing.cluster.disks[writing.leader].set_speed(speed);
         writing.write_for(12).await;

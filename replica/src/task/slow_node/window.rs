@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use holdfast_cluster::shortage::limit_ms;
+use holdfast_cluster::shortage::slow_disk_limit_ms;
 use holdfast_wire::pressure::{CallLoad, DiskBacklog, DiskCalls, Resource, Waits};
 
 use super::compare::OwnDisk;
@@ -89,7 +89,7 @@ impl Window {
             resource,
             has_blobs,
             wait_ms: (calls != CallSample::default()).then(|| millis(calls.wait)),
-            limit_ms: limit_ms(resource, self.cpu_ms().max(self.latest_cpu_ms())),
+            limit_ms: slow_disk_limit_ms(self.cpu_ms().max(self.latest_cpu_ms())),
             is_stalled: resource == Resource::DiskWrites && latest.disks[disk].stall >= STALLED_AFTER,
             recent: self.load(disk, resource, RECENT_ROUNDS),
             work: self.load(disk, resource, ROUNDS).work,
