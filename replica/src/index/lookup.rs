@@ -155,7 +155,9 @@ impl Index {
             _ => None,
         };
 
-        if removed.is_some() || bucket.versioning() != Versioning::Off {
+        let mut rules = bucket.configuration.lifecycle.iter().flat_map(|lifecycle| &lifecycle.rules);
+        let needs_others = current.is_none() || rules.any(|rule| rule.noncurrent.is_some_and(|it| it.newer > 0));
+        if removed.is_some() || needs_others && bucket.versioning() != Versioning::Off {
             // The second takes the place of the first if that is removed.
             let count = if removed.is_some() { 2 } else { 1 };
             rows.under(&key::versions_of(bucket.id, name)).take(count).try_for_each(|row| row.map(drop))?;

@@ -101,8 +101,9 @@ pub fn delete_one(
         return Ok(Deleted::default());
     }
     // A key that is listed twice in one request gets one delete marker, because the entry has one sequence number.
-    let marker = match draft.newest_version(bucket.id, key)? {
-        Some(newest) if current.is_none() && newest.summary.seq == draft.version_seq(bucket) => newest.summary,
+    let newest = if current.is_none() { draft.newest_version(bucket.id, key)? } else { None };
+    let marker = match newest {
+        Some(newest) if newest.summary.seq == draft.version_seq(bucket) => newest.summary,
         _ => version::cover(draft, bucket, key, current, DeletionCause::Deleted)?,
     };
     Ok(Deleted { version: Some(marker.version()), marker: true })
