@@ -46,22 +46,14 @@ pub fn finder(fault: PlantedBug) -> Finder {
         | PlantedBug::AppliedApart => Finder::Seeds(Scenario::Power),
         PlantedBug::OneReplica | PlantedBug::PurgeUnmarked | PlantedBug::AppliedTwice => Finder::Seeds(Scenario::Kill),
         PlantedBug::LeaseUnchecked | PlantedBug::StaleList => Finder::Seeds(Scenario::Partition),
-        PlantedBug::HeartbeatWaits => {
-            Finder::Test("node::tests::slow_syncs::slow_syncs_cause_no_election_and_fail_no_request")
-        }
-        PlantedBug::VoteTimesOut | PlantedBug::CampaignInterrupted => {
-            Finder::Test("node::tests::slow_syncs::a_dead_leader_has_a_successor_within_two_seconds_and_ten_syncs")
-        }
+        PlantedBug::HeartbeatWaits => Finder::Seeds(Scenario::SlowSync),
+        PlantedBug::VoteTimesOut | PlantedBug::CampaignInterrupted => Finder::Seeds(Scenario::SlowVoter),
         PlantedBug::StallCounted => Finder::Test("node::tests::slow_syncs::stalls_of_all_processes_cause_no_election"),
-        PlantedBug::EntriesAsHeartbeat | PlantedBug::HeartbeatUnsynced => {
-            Finder::Test("node::tests::slow_syncs::a_follower_confirms_entries_only_after_their_sync")
-        }
-        PlantedBug::HeartbeatOtherLeader | PlantedBug::LeaderUnsynced => Finder::Test(
-            "node::tests::slow_syncs::a_follower_confirms_its_log_to_a_new_leader_only_after_syncing_the_ballot",
-        ),
-        PlantedBug::HeartbeatDeposed => {
-            Finder::Test("node::tests::slow_syncs::a_follower_that_has_voted_again_refuses_heartbeats")
-        }
+        PlantedBug::EntriesAsHeartbeat
+        | PlantedBug::HeartbeatUnsynced
+        | PlantedBug::HeartbeatOtherLeader
+        | PlantedBug::LeaderUnsynced
+        | PlantedBug::HeartbeatDeposed => Finder::Seeds(Scenario::Stall),
         PlantedBug::ProposesWithoutLease => {
             Finder::Test("node::tests::slow_syncs::a_leader_proposes_nothing_after_a_stall_until_a_quorum_answers")
         }
