@@ -113,6 +113,10 @@ impl Disks {
         self.update(disks, |disk| disk.window.note_abandoned(began, now));
     }
 
+    pub fn note_late(&mut self, disks: &DiskSet, began: Instant, now: Instant) {
+        self.update(disks, |disk| disk.window.note_late(began, now));
+    }
+
     fn of(&self, set: &DiskSet) -> impl Iterator<Item = &Disk> {
         set.voters.iter().filter_map(|voter| self.0.get(voter))
     }

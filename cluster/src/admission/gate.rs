@@ -147,6 +147,14 @@ impl DiskPermit<'_> {
         room.is_some()
     }
 
+    /// Shrinks the windows if the write has taken longer than `expected` since it began.
+    pub fn expect_within(&self, expected: Duration) {
+        let now = Instant::now();
+        if let Some((demand, _)) = self.held.as_ref().filter(|_| now > self.began + expected) {
+            self.gate.queue.lock().disks.note_late(&demand.disks, self.began, now);
+        }
+    }
+
     /// Ends a write for whose result its client has waited.
     pub fn finish(mut self, is_written: bool) {
         self.outcome = if is_written { Outcome::Written } else { Outcome::Failed };

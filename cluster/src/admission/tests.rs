@@ -23,6 +23,8 @@ struct DiskState {
     rate: u64,
     busy_until: Instant,
     report: DiskReport,
+    /// Whether the queue is one that heartbeats do not show, like that for the CPU.
+    is_hidden: bool,
     dice: u64,
 }
 
@@ -125,6 +127,9 @@ impl Client {
             disk.write(file_cost(self.len.min(MIB))).await;
         }
         sleep(self.latency).await;
+        if disk.0.lock().is_hidden {
+            permit.expect_within(2 * SECOND);
+        }
         permit.finish(true);
         tally.lock().stored += 1;
         true
@@ -155,14 +160,16 @@ struct Model {
 impl Model {
     /// Each heartbeat is one interval old when it arrives.
     fn new(gateways: usize, rate: u64, heartbeat: Duration) -> Self {
-        let state = DiskState { rate, busy_until: Instant::now(), report: measured(Duration::ZERO), dice: 1 };
+        let state =
+            DiskState { rate, busy_until: Instant::now(), report: measured(Duration::ZERO), is_hidden: false, dice: 1 };
         let disk = Arc::new(ModelDisk(Mutex::new(state)));
         let mut model = Self { disk: disk.clone(), gates: Vec::new(), tasks: JoinSet::new() };
         model.gates.resize_with(gateways, Arc::default);
         model.tasks.spawn(async move {
             sleep(Duration::from_millis(1)).await;
             loop {
-                let delay = disk.delay();
+                let is_hidden = disk.0.lock().is_hidden;
+                let delay = if is_hidden { Duration::ZERO } else { disk.delay() };
                 sleep(heartbeat).await;
                 disk.0.lock().report = measured(delay);
             }
@@ -224,6 +231,17 @@ async fn uploads_that_outlast_their_clients_at_the_target_delay_shrink_the_windo
 
     let (stored, _) = model.measure(&tally).await;
     assert!(stored >= 96, "{stored} of 120");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_queue_that_the_heartbeats_do_not_show_stays_short_too() {
+    let mut model = Model::new(1, 20 * file_cost(SMALL), HEARTBEAT);
+    model.disk.0.lock().is_hidden = true;
+    let tally = model.start(300, PATIENT);
+    sleep(60 * SECOND).await;
+
+    let (stored, delay) = model.measure(&tally).await;
+    assert!(stored > 1080 && delay < 5 * SECOND, "{stored}, {delay:?}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -35,14 +35,14 @@ const INCREMENT_SECONDS: f64 = 0.005;
 const GROWTH_SECONDS_MAX: u64 = 3;
 /// A disk counts as busy for this long after a write has waited for it.
 const BUSY_FOR: Duration = Duration::from_millis(500);
-/// A lowered ceiling rises by one part in this many with each round of writes.
+/// A ceiling rises by one part in this many with each round of writes, and with two heartbeats without congestion.
 const CEILING_RECOVERY: u64 = 16;
 
 /// Amounts are in the unit of [`file_cost`](holdfast_wire::pressure::file_cost).
 #[derive(Debug)]
 pub struct DiskWindow {
     size: u64,
-    /// Limits the size after clients have given up writes that had begun.
+    /// Limits the size after writes have taken too long.
     ceiling: u64,
     /// When the ceiling was last lowered.
     lowered: Option<Instant>,
@@ -119,12 +119,25 @@ impl DiskWindow {
         self.ceiling = self.ceiling.saturating_add(if is_quick { cost } else { cost / CEILING_RECOVERY });
     }
 
-    /// A write passes several queues in turn, so it can outlast its client although the delay is on target. As with a
-    /// lost packet in TCP, that halves the window, once for each round of writes.
+    /// A write passes several queues in turn, so it can outlast its client although the delay is on target.
     pub fn note_abandoned(&mut self, began: Instant, now: Instant) {
-        let is_new_round = self.lowered.is_none_or(|lowered| began > lowered);
-        if is_new_round && self.is_congested(now) && now > began + DELAY_LIMIT {
-            self.ceiling = self.ceiling.min(self.used) / 2;
+        if self.is_congested(now) && now > began + DELAY_LIMIT {
+            self.halve(0, began, now);
+        }
+    }
+
+    /// Records a write that has waited for something that the delay does not show, such as the CPU or a link.
+    pub fn note_late(&mut self, began: Instant, now: Instant) {
+        if self.used > INITIAL_MAX {
+            self.congested_until = Some(now + CONGESTED_FOR);
+            self.halve(INITIAL_MAX, began, now);
+        }
+    }
+
+    /// As after a lost packet in TCP, this happens once for each round of writes.
+    fn halve(&mut self, least: u64, began: Instant, now: Instant) {
+        if self.lowered.is_none_or(|lowered| began > lowered) {
+            self.ceiling = (self.ceiling.min(self.used) / 2).max(least);
             self.lowered = Some(now);
         }
     }
@@ -147,6 +160,9 @@ impl DiskWindow {
         if self.adjusted.is_none_or(|adjusted| now > adjusted + UNUSED_AFTER) {
             self.peak = self.used;
             self.size = self.used;
+            if self.used == 0 && !self.is_congested(now) {
+                self.ceiling = u64::MAX;
+            }
         }
         if self.delay > TARGET {
             self.size = self.size.min(self.peak);
@@ -159,16 +175,13 @@ impl DiskWindow {
 
         if self.busy_until.is_some_and(|until| now < until) {
             self.size = steered.min(self.size.max(backlog.cost_per_second.saturating_mul(GROWTH_SECONDS_MAX)));
-        } else if self.is_congested(now) {
-            self.size = steered;
-            self.ceiling = self.ceiling.max(steered);
         } else {
             // The writes that fill the window are not waiting for this disk, but for their clients, for example.
-            self.size = steered.max(2 * self.peak);
-            self.ceiling = u64::MAX;
+            self.size = if self.is_congested(now) { steered } else { steered.max(2 * self.peak) };
         }
         if !self.is_congested(now) {
             self.size = self.size.max((backlog.cost_per_second / 2).clamp(INITIAL_MIN, INITIAL_MAX));
+            self.ceiling = self.ceiling.saturating_add(self.peak / CEILING_RECOVERY / 2);
         }
 
         self.peak = self.used;

@@ -10,7 +10,7 @@ use holdfast_wire::id::{GroupId, NodeId, ObjectKey, RequestId};
 use holdfast_wire::migration::IngestContent;
 use holdfast_wire::object::NewBody;
 use holdfast_wire::planted::PlantedBug;
-use holdfast_wire::pressure::{PROGRESS_TIMEOUT, Resource};
+use holdfast_wire::pressure::{DELAY_LIMIT, PROGRESS_TIMEOUT, Resource};
 use holdfast_wire::replication::ReplicaContent;
 use holdfast_wire::request::{ObjectPin, Write};
 use holdfast_wire::service::Body;
@@ -35,9 +35,16 @@ impl RouterCore {
         body: Body,
     ) -> Result<UploadedBlob, RouteError> {
         let body = with_beginning_received(body).await?;
-        let permit = self.admit(point_of(bucket, key), Some(DiskWork::upload(body.len))).await?;
+        let is_received = body.len.is_some_and(|len| len <= REPLAY_BYTES as u64);
+        let point = point_of(bucket, key);
+        let permit = self.admit(point, Some(DiskWork::upload(body.len))).await?;
 
         let uploaded = self.upload(bucket, key, body).await;
+        // The duration of a longer upload also depends on its client.
+        let view = self.view();
+        if let Some(group) = view.shard_of(point).filter(|_| is_received && uploaded.is_ok()) {
+            permit.expect_within(view.with_queue_time(group, DELAY_LIMIT));
+        }
         if !matches!(uploaded, Err(RouteError::Aborted)) {
             permit.finish(uploaded.is_ok());
         }
