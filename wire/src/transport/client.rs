@@ -230,7 +230,14 @@ impl Client {
 
     /// Opens an HTTP/1.1 connection, which carries one request at a time.
     async fn connect(&self, target: &PeerTarget, urgent: bool) -> Result<Sender, CallError> {
-        let (stream, _) = self.open(target, DEDICATED).await?;
+        // The caller may wait seconds for each of its turns among large bodies, and the peer would end the handshake.
+        let client = self.clone();
+        let peer = target.clone();
+        let dialing = self.shared.tasks.spawn(async move { client.open(&peer, DEDICATED).await });
+        let dialed =
+            dialing.await.map_err(|error| CallError::Unreachable { reason: format!("{}: {error}", target.address) });
+        let (stream, _) = dialed??;
+
         let (sender, connection) = http1::Builder::new()
             .max_buf_size(256 << 10)
             .handshake(TokioIo::new(stream))

@@ -147,3 +147,15 @@ async fn a_connection_that_is_about_to_be_ready_is_taken() {
         assert_eq!(taken.map(|sender| sender.is_ready()), is_taken.then_some(true));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_handshake_does_not_wait_for_its_callers_turn() {
+    let link = Link::new().await;
+    let target = target();
+    let within = Duration::from_secs(60);
+    let mut request = Box::pin(link.client.exchange(&target, "/sized", encode(&1_usize), Body::empty(), within));
+    assert!(futures::poll!(&mut request).is_pending());
+
+    sleep(Duration::from_secs(5)).await;
+    assert_eq!(request.await.err(), None);
+}
