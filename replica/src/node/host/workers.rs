@@ -124,7 +124,11 @@ impl Host {
             bytes_per_second: config.scrub_bytes_per_second,
         });
         workers.spawn(HandoverVerifier::new(custody(), hosted.engine.clone(), self.lane.clone()));
-        workers.spawn(SlowNodeMonitor::new(handler.reporter.clone(), self.slow_disk_transfers.clone()));
+        workers.spawn(SlowNodeMonitor::new(
+            handler.reporter.clone(),
+            self.slow_disk_transfers.clone(),
+            self.seams.turns.clone(),
+        ));
         workers.spawn(LinkMonitor::new(handler.reporter.clone()));
         workers.spawn(DiskFullMonitor::new(member(), health(), handler.log.clone(), blobs()));
         let initial = self.identity.founding.as_ref().map(|founding| (founding.layout.clone(), founding.replicas));

@@ -24,8 +24,10 @@ use holdfast_wire::heartbeat::Heartbeat;
 use holdfast_wire::id::NodeId;
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::pressure::Resource;
+use holdfast_wire::seam::scheduler::Scheduler;
 use holdfast_wire::seam::split_disk;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
+use tokio_util::task::AbortOnDropHandle;
 
 use self::compare::{Finding, waits_of};
 use self::disk_test::DiskTest;
@@ -49,6 +51,7 @@ pub(crate) struct SlowNodeMonitor {
     reporter: Arc<Reporter>,
     /// Counts the leaderships that were transferred because of a disk.
     transfers: Arc<AtomicU64>,
+    scheduler: Scheduler,
     window: Window,
     sampled_at: Instant,
     verdicts: BTreeMap<Resource, Verdict>,
@@ -65,7 +68,8 @@ impl Worker for SlowNodeMonitor {
     }
 
     async fn work(&mut self, activity: &Activity) -> Next {
-        let used_cpu_millis = self.sample();
+        let task_wait = time_task(&self.scheduler).await;
+        let used_cpu_millis = self.sample(task_wait);
         let peers = recent_peers(&self.reporter.member);
         self.judge_cpu(used_cpu_millis, &peers);
         for resource in [Resource::DiskWrites, Resource::DiskReads] {
@@ -87,10 +91,11 @@ impl Worker for SlowNodeMonitor {
 }
 
 impl SlowNodeMonitor {
-    pub fn new(reporter: Arc<Reporter>, transfers: Arc<AtomicU64>) -> Self {
+    pub fn new(reporter: Arc<Reporter>, transfers: Arc<AtomicU64>, scheduler: Scheduler) -> Self {
         Self {
             reporter,
             transfers,
+            scheduler,
             window: Window::default(),
             sampled_at: Instant::now(),
             verdicts: BTreeMap::new(),
@@ -100,7 +105,7 @@ impl SlowNodeMonitor {
     }
 
     /// Adds a round to the window. Returns the processor time that this process uses, in thousandths of a core.
-    fn sample(&mut self) -> u32 {
+    fn sample(&mut self, task_wait: Duration) -> u32 {
         let reporter = &*self.reporter;
         let now = Instant::now();
         let view = reporter.member.view();
@@ -111,6 +116,7 @@ impl SlowNodeMonitor {
             duration: now - self.sampled_at,
             disks: reporter.watchdog.take_samples(),
             cpu_wait: reporter.watchdog.cpu_wait(),
+            task_wait,
         };
         round.add_queues(reporter.blobs.backlog(), Duration::from_micros(load.read_us.into()));
         self.window.push(round);
@@ -172,6 +178,14 @@ impl SlowNodeMonitor {
             verdict.record_recovery_test(has_recovered, Instant::now());
         }
     }
+}
+
+/// How long a task that transfers a body waits for its turn, up to a quarter of a round.
+async fn time_task(scheduler: &Scheduler) -> Duration {
+    let began = Instant::now();
+    let task = AbortOnDropHandle::new(tokio::spawn(scheduler.heavy(std::future::ready(()))));
+    let _ = timeout(INTERVAL / 4, task).await;
+    began.elapsed()
 }
 
 async fn peer_passes(member: &Member, peer: Option<NodeId>, test: DiskTest) -> bool {

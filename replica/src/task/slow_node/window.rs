@@ -24,6 +24,8 @@ pub struct Round {
     /// The disk of the log, and then that of the blobs if it is another.
     pub disks: Vec<DiskSample>,
     pub cpu_wait: Duration,
+    /// The wait behind this process's own tasks. It shows an overload, but never makes a node slow.
+    pub task_wait: Duration,
 }
 
 impl Round {
@@ -71,7 +73,9 @@ impl Window {
         };
         waits.data_disk = calls(0);
         waits.blob_disk = (latest.disks.len() > 1).then(|| calls(1));
-        waits.cpu_ms = self.cpu_ms();
+
+        let standing_wait = self.0.iter().take(RECENT_ROUNDS).map(|round| round.task_wait).min();
+        waits.cpu_ms = self.cpu_ms().max(standing_wait.map_or(0, millis));
     }
 
     pub fn latest_cpu_ms(&self) -> u32 {
