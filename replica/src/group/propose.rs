@@ -222,7 +222,10 @@ impl RaftGroup {
         }
         let state = self.log.state();
         let last = state.last.map_or(0, |position| position.index);
-        if last.saturating_sub(*self.applied.borrow()) > LEAD_MAX {
+        let applied = *self.applied.borrow();
+        // Followers renew the lease even if they store no entries, so it does not limit what a failover can lose.
+        let lag = self.early.commit_lag(applied, last + 1, Instant::now());
+        if last.saturating_sub(applied) > LEAD_MAX || lag > self.timers.lease() {
             return None;
         }
         let outcome: Box<dyn FnOnce(Seq) -> CommandOutcome + Send> = match write {

@@ -3,10 +3,12 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use holdfast_wire::id::RequestId;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use crate::index::command::Envelope;
 
@@ -16,6 +18,8 @@ pub struct EarlyAcks {
     waiting: Arc<Mutex<HashMap<RequestId, oneshot::Sender<u64>>>>,
     /// The index of the last entry that is not a client write. Such an entry may change the outcome of later writes.
     change: Arc<AtomicU64>,
+    /// The index of one entry that is timed until it is applied, and when it was proposed.
+    timed: Arc<Mutex<Option<(u64, Instant)>>>,
 }
 
 /// A waiting request, which is unregistered on drop.
@@ -29,7 +33,16 @@ pub struct EarlyAckWaiter {
 impl EarlyAcks {
     /// Starts with a log that ends at `last`. Existing entries are not inspected, so they all count as changes.
     pub fn new(last: u64) -> Self {
-        Self { waiting: Arc::default(), change: Arc::new(AtomicU64::new(last)) }
+        Self { waiting: Arc::default(), change: Arc::new(AtomicU64::new(last)), timed: Arc::default() }
+    }
+
+    /// For how long an entry is known to have waited for its commit. Call it before proposing the entry at `next`.
+    pub fn commit_lag(&self, applied: u64, next: u64, now: Instant) -> Duration {
+        let mut timed = self.timed.lock();
+        timed.take_if(|(index, _)| *index <= applied || *index > next);
+
+        let (_, proposed) = *timed.get_or_insert((next, now));
+        now.saturating_duration_since(proposed)
     }
 
     /// Whether no durable entry after `applied` can change the outcome of a write.

@@ -1,6 +1,7 @@
 //! Acknowledgement and read modes, repetitions, and life without a majority.
 
 use super::*;
+use crate::file::DiskSpeed;
 use crate::group::{LEAD_MAX, Proposed, RaftGroup};
 use crate::index::command::{Command, CommandOutcome};
 use holdfast_wire::bucket::{AckMode, Bucket, BucketState};
@@ -209,6 +210,24 @@ async fn a_leader_answers_alone_only_while_the_others_are_not_far_behind() {
     assert_eq!(last - applied, LEAD_MAX + 2, "one is taken at the limit, and one behind it waits");
     let more = propose(&group, request + 1, AckMode::Leader, Write::Put(plain(bucket, "a/k", b"y"))).await;
     assert!(matches!(more, Err(CallError::Unknown { .. })), "{more:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_stops_answering_alone_while_the_others_confirm_only_heartbeats() {
+    let cluster = Cluster::start(3, NodeConfig::default()).await;
+    let bucket = cluster.create_bucket("photos").await.id;
+    cluster.put(bucket, "a/k", b"x").await;
+    let (at, group) = leader(&cluster, bucket);
+    for follower in (0..3).filter(|other| *other != at) {
+        cluster.disks[follower].set_speed(DiskSpeed { sync: Duration::from_secs(2), ..DiskSpeed::INSTANT });
+    }
+
+    let write = || Write::Put(plain(bucket, "a/k", b"y"));
+    assert_eq!(propose(&group, 101, AckMode::Leader, write()).await.unwrap().ack, AckMode::Leader);
+
+    sleep(Duration::from_secs(1)).await;
+    let late = propose(&group, 102, AckMode::Leader, write()).await;
+    assert!(matches!(late, Err(CallError::Unknown { .. })), "{late:?}");
 }
 
 #[tokio::test(start_paused = true)]
