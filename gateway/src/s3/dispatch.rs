@@ -156,7 +156,7 @@ impl S3Service {
                 if input.if_match.is_some() || input.if_none_match.is_some() {
                     migrating.require(&key, None).boxed().await?;
                 }
-                migrating.preserve(vec![key]).boxed().await;
+                migrating.preserve(vec![key]).boxed().await?;
                 return Ok(None);
             }
         };

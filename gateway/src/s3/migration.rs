@@ -53,7 +53,7 @@ impl S3Service {
             migrating.states(KeySelection::These(Vec::new())).await?;
             if let RoutedInput::DeleteMany(input) = &request.input {
                 let current = input.delete.objects.iter().filter(|object| object.version_id.is_none());
-                migrating.preserve(current.filter_map(|object| object.key.parse().ok()).collect()).await;
+                migrating.preserve(current.filter_map(|object| object.key.parse().ok()).collect()).await?;
             }
             return Ok(None);
         }
@@ -136,7 +136,7 @@ impl S3Service {
                     Op::PutObject | Op::CopyObject | Op::CompleteMultipartUpload | Op::DeleteObject
                 );
                 if replaces && !state.complete && !state.null_dropped {
-                    migrating.preserve(vec![key]).await;
+                    migrating.preserve(vec![key]).await?;
                 }
                 None
             }

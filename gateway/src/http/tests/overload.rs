@@ -3,11 +3,15 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
+use holdfast_cluster::admission::{Writer, with_writer};
 use holdfast_gateway_protocol::checksum;
 use holdfast_test_node::TestNode;
 use holdfast_wire::encryption::secrets::Seal;
 use holdfast_wire::identity::{AccessKey, IdentityChange, User};
+use holdfast_wire::migration::{MigrationOrigin, MigrationStage};
 use holdfast_wire::object::ChecksumAlgorithm;
+use holdfast_wire::remote::{Remote, RemoteBucket};
 use holdfast_wire::seam::OsRandom;
 use tokio::time::sleep;
 
@@ -150,4 +154,46 @@ async fn waiting_prolongs_neither_a_key_nor_a_policy() {
         assert_eq!(connection.response(false).await.unwrap().status, status);
     }
     assert_eq!(cluster.node.keys().await, ["kept"]);
+}
+
+/// A client that finds the queue full.
+struct LateWriter;
+
+impl Writer for LateWriter {
+    fn tenant(&self) -> Arc<str> {
+        "late".into()
+    }
+
+    fn is_retry(&self) -> bool {
+        false
+    }
+
+    fn queue_limit(&self) -> usize {
+        0
+    }
+
+    fn begin_wait(&self) -> BoxFuture<'_, bool> {
+        Box::pin(async { true })
+    }
+
+    fn refused(&self) {}
+}
+
+#[tokio::test]
+async fn a_write_to_a_migrating_bucket_is_refused_without_room_for_the_object_that_it_replaces() {
+    let cluster = Cluster::start(8).await;
+    let endpoint = format!("http://{}", cluster.address());
+    let sealed =
+        cluster.parts.remotes.seal().seal(&OsRandom, &Remote::context("old", &endpoint), SECRET_KEY.as_bytes());
+    cluster.node.set_remote("old", Remote { endpoint, sealed, ..holdfast_test_node::store() }).await;
+    cluster.parts.remotes.confirm().await;
+
+    let at = RemoteBucket { remote: "old".to_owned(), bucket: "source".to_owned() };
+    let origin = MigrationOrigin { stage: MigrationStage::Copying, id: 1, versioned: false, at };
+    let migrating = cluster.parts.service.stores().migrating(cluster.node.bucket().await, origin);
+    cluster.node.report_overload(true).await;
+
+    let preserving = Box::pin(migrating.preserve(vec!["key".parse().unwrap()]));
+    let refusal = with_writer(Some(Arc::new(LateWriter)), preserving).await.unwrap_err();
+    assert!(refusal.to_string().contains("SlowDown"), "{refusal}");
 }

@@ -112,14 +112,17 @@ impl MigratingBucket {
 
     /// Ingests the unversioned objects that a write is about to replace or delete, so that they can be undeleted. The
     /// write proceeds even if this fails, because it must not depend on the source, which keeps those objects.
-    pub async fn preserve(&self, mut keys: Vec<ObjectKey>) {
+    ///
+    /// # Errors
+    /// The disks had no room, or the caller lost its access during the wait. The write must then be refused.
+    pub async fn preserve(&self, mut keys: Vec<ObjectKey>) -> Result<(), MigrationError> {
         let copied = self.copied();
         keys.retain(|key| !copied.passed(key.as_str()));
         if keys.is_empty()
             || self.bucket.versioning() == Versioning::Enabled
             || !self.store().await.is_ok_and(|store| store.last_error().is_none())
         {
-            return;
+            return Ok(());
         }
         let (bucket, id) = (&self.bucket.name, self.origin.versioned.then_some(NULL));
         let first = keys[0].clone();
@@ -131,10 +134,11 @@ impl MigratingBucket {
 
         // The wait for the disks must not use up the time for fetching.
         let fetching = Box::pin(async { timeout(PRESERVE_WAIT, all).await });
-        let fetched = self.local.router.with_room(&self.bucket, &first, DiskWork::upload(Some(0)), fetching).await;
-        if !matches!(fetched, Ok(Ok(()))) {
+        let fetched = self.local.router.with_room(&self.bucket, &first, DiskWork::upload(Some(0)), fetching).await?;
+        if fetched.is_err() {
             tracing::warn!(%bucket, "timed out fetching objects before a write; they cannot be undeleted");
         }
+        Ok(())
     }
 }
 
