@@ -42,12 +42,16 @@ impl Disk {
         }
     }
 
-    /// Long uploads cannot give their room back. While those of one tenant have two thirds of all that is used, other
-    /// writes therefore exceed the window.
+    /// Long uploads cannot give their room back. While they have two thirds of all that is used, short writes therefore
+    /// exceed the window. A long upload does so only if one other tenant has that much, which bounds their number.
     fn passes_long_uploads(&self, tenant: &str, kind: WorkKind) -> bool {
-        let mut others =
-            self.long_uploads.iter().filter(|(name, _)| kind != WorkKind::LongUpload || ***name != *tenant);
-        self.window.may_be_exceeded() && others.any(|(_, held)| 3 * held > 2 * self.window.used())
+        let held: u64 = if kind == WorkKind::LongUpload {
+            let others = self.long_uploads.iter().filter(|(name, _)| ***name != *tenant);
+            others.map(|(_, held)| *held).max().unwrap_or(0)
+        } else {
+            self.long_uploads.values().sum()
+        };
+        self.window.may_be_exceeded() && 3 * held > 2 * self.window.used()
     }
 }
 

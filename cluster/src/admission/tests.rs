@@ -326,3 +326,22 @@ fn a_window_does_not_run_away_on_a_busy_disk_that_reports_no_queue() {
     }
     assert_eq!(window.used(), 3 * MIB);
 }
+
+#[test]
+fn the_long_uploads_of_several_tenants_leave_bounded_room_for_short_writes() {
+    let now = Instant::now();
+    let long = demand(1000 * MIB, 1, false);
+    let short = demand(MIB, 1, false);
+    let mut disks = Disks::default();
+    disks.observe(NodeId(1), measured(3 * SECOND), || 0, now);
+    for tenant in ["ann", "bob"] {
+        disks.take(&Arc::from(tenant), &long);
+    }
+    assert!(!disks.have_room("eve", &long, now));
+
+    for _ in 0..2 {
+        assert!(disks.have_room("eve", &short, now));
+        disks.take(&Arc::from("eve"), &short);
+    }
+    assert!(!disks.have_room("eve", &short, now));
+}
