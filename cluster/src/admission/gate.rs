@@ -40,6 +40,7 @@ pub struct DiskPermit<'a> {
     gate: &'a DiskGate,
     tenant: Arc<str>,
     held: Option<(Demand, Room)>,
+    suspended: Option<(Demand, Room)>,
     began: Instant,
     outcome: Outcome,
 }
@@ -70,7 +71,14 @@ impl DiskGate {
     /// A permit without room, for the current task's tenant. It suffices for a write that never waits.
     pub fn permit(&self) -> DiskPermit<'_> {
         let tenant = current_writer().map_or_else(|| self.cluster_tenant.clone(), |writer| writer.tenant());
-        DiskPermit { gate: self, tenant, held: None, began: Instant::now(), outcome: Outcome::Abandoned }
+        DiskPermit {
+            gate: self,
+            tenant,
+            held: None,
+            suspended: None,
+            began: Instant::now(),
+            outcome: Outcome::Abandoned,
+        }
     }
 
     pub fn is_any_congested(&self, disks: &DiskSet) -> bool {
@@ -145,6 +153,20 @@ impl DiskPermit<'_> {
         self.held = room.map(|room| (demand.clone(), room));
         self.began = Instant::now();
         room.is_some()
+    }
+
+    /// Leaves the room to other writes.
+    pub fn suspend(&mut self) {
+        let Some((demand, room)) = self.held.take() else { return };
+        self.gate.queue.lock().release(&self.tenant, &demand, room, Instant::now());
+        self.suspended = Some((demand, room));
+    }
+
+    /// Takes the room back without waiting, because the write has begun.
+    pub fn resume(&mut self) {
+        let Some((demand, room)) = self.suspended.take() else { return };
+        self.gate.queue.lock().take(&self.tenant, &demand, room);
+        self.held = Some((demand, room));
     }
 
     /// Shrinks the windows if the write has taken longer than `expected` since it began.

@@ -6,6 +6,7 @@
 //!
 //! The [router](crate::router) passes every write through its gate. The tenant is that of the task's [`Writer`].
 
+mod client_wait;
 mod demand;
 mod disks;
 mod gate;
@@ -13,6 +14,7 @@ mod queue;
 mod window;
 mod writer;
 
+pub(crate) use self::client_wait::ClientWait;
 pub use self::demand::DiskWork;
 pub(crate) use self::demand::{Demand, DiskSet};
 pub(crate) use self::disks::DiskReport;

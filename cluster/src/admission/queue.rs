@@ -190,7 +190,8 @@ impl WriteQueue {
         self.disks.have_room(tenant, demand, now).then_some(Room::Windows)
     }
 
-    fn take(&mut self, tenant: &Arc<str>, demand: &Demand, room: Room) {
+    /// Takes room whether or not there is any.
+    pub fn take(&mut self, tenant: &Arc<str>, demand: &Demand, room: Room) {
         match room {
             Room::Reserve => *self.reserves.entry(tenant.clone()).or_default() += demand.work.pending,
             Room::Windows => self.disks.take(tenant, demand),

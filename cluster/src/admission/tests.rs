@@ -3,9 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
+use futures::channel::mpsc;
 use futures::future::BoxFuture;
+use futures::{FutureExt, StreamExt};
 use holdfast_wire::id::NodeId;
 use holdfast_wire::pressure::{DiskBacklog, file_cost};
+use holdfast_wire::service::Body;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -344,4 +348,29 @@ fn the_long_uploads_of_several_tenants_leave_bounded_room_for_short_writes() {
         disks.take(&Arc::from("eve"), &short);
     }
     assert!(!disks.have_room("eve", &short, now));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_upload_takes_no_room_while_it_waits_for_its_client() {
+    let report = measured(SECOND / 2);
+    let disk =
+        ModelDisk(Mutex::new(DiskState { rate: MIB, busy_until: Instant::now(), report, is_hidden: false, dice: 0 }));
+    let gate = DiskGate::default();
+    let long = demand(1000 * MIB, 1, false);
+    let has_room = || gate.permit().try_take(&long, &disk);
+    let mut permit = gate.permit();
+    assert!(permit.try_take(&long, &disk));
+    assert!(!has_room());
+
+    let client = ClientWait::default();
+    let (sender, pieces) = mpsc::unbounded();
+    let mut body = client.watch(Body::streamed(pieces));
+    assert!(body.stream.next().now_or_never().is_none());
+    timeout(SECOND, client.follow(&mut permit)).await.unwrap_err();
+    assert!(has_room());
+
+    sender.unbounded_send(Ok(Bytes::from_static(b"more"))).unwrap();
+    body.stream.next().await.unwrap().unwrap();
+    timeout(SECOND, client.follow(&mut permit)).await.unwrap_err();
+    assert!(!has_room());
 }

@@ -21,7 +21,7 @@ use super::metrics::{self, RetryCause, RouterMetrics};
 use super::write::point_of;
 use super::{REPLAY_BYTES, RequestModes, RouteError, Router, UploadedBlob, WriteResult};
 use crate::admission::{
-    Demand, DiskPermit, DiskReport, DiskReports, DiskSet, DiskWork, already_admitted, current_writer,
+    ClientWait, Demand, DiskPermit, DiskReport, DiskReports, DiskSet, DiskWork, already_admitted, current_writer,
     is_already_admitted,
 };
 
@@ -37,9 +37,15 @@ impl RouterCore {
         let body = with_beginning_received(body).await?;
         let is_received = body.len.is_some_and(|len| len <= REPLAY_BYTES as u64);
         let point = point_of(bucket, key);
-        let permit = self.admit(point, Some(DiskWork::upload(body.len))).await?;
+        let mut permit = self.admit(point, Some(DiskWork::upload(body.len))).await?;
 
-        let uploaded = self.upload(bucket, key, body).await;
+        let client = ClientWait::default();
+        let uploaded = tokio::select! {
+            biased;
+            uploaded = self.upload(bucket, key, client.watch(body)) => uploaded,
+            never = client.follow(&mut permit), if !is_received => match never {},
+        };
+
         // The duration of a longer upload also depends on its client.
         let view = self.view();
         if let Some(group) = view.shard_of(point).filter(|_| is_received && uploaded.is_ok()) {
