@@ -224,6 +224,7 @@ fn serve_slowly(request: &Request, response_ms: u64, chunk_ms: u64) -> ScriptedR
 async fn report(bench: &Bench, nodes: &[u64], pressure: Pressure) {
     for node in nodes {
         bench.fleet.node(*node).load.lock().pressure = Some(pressure);
+        bench.fleet.node(*node).speak();
     }
     tokio::time::sleep(Duration::from_secs(1)).await;
 }
