@@ -53,7 +53,9 @@ async fn dismissed(config: &NodeConfig, client: &Client, identity: &NodeIdentity
         let asked = timeout(REQUEST_TIMEOUT, remote.call(Request::View, Body::empty())).await;
         if let Ok(Ok((Response::View(view), _))) = asked {
             let Layout { version, nodes, .. } = &view.layout;
-            return *version > 0 && nodes.iter().all(|known| known.id != identity.node);
+            // A peer that still lists this node's predecessor has not applied the join yet.
+            let is_predecessor = |known: &NodeInfo| known.name == identity.name && known.id < identity.node;
+            return *version > 0 && nodes.iter().all(|known| known.id != identity.node && !is_predecessor(known));
         }
     }
     false
