@@ -186,6 +186,7 @@ async fn a_restarted_member_vouches_for_nothing_on_the_word_of_a_leader_that_has
     let heartbeat = Append { group: GroupId(1), ballot, previous: None, committed: None, entries: Vec::new() };
     let member = cluster.group(neighbour).expect("it runs");
     member.append(heartbeat.request(Bytes::new()).expect("it has no entries")).await.expect("the group runs");
+    cluster.until("it follows that leader", || member.log().ballot().is_some_and(|own| own.term == term)).await;
     assert_eq!(vouched(&cluster, neighbour, term, elected).await, None);
 }
 
