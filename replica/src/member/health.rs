@@ -1,7 +1,7 @@
 //! The conditions that workers detect and heartbeats report, and the node's fatal error.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use holdfast_cluster::shortage::RESOURCES;
 use holdfast_wire::pressure::{Resource, Waits};
@@ -25,6 +25,8 @@ pub struct NodeHealth {
     /// The resources that are slow, with the wait for each in milliseconds.
     slow: Mutex<BTreeMap<Resource, u32>>,
     waits: Mutex<Waits>,
+    /// The bytes that this node has received and returned in tests of links.
+    pub link_test_bytes: AtomicU64,
 }
 
 impl NodeHealth {

@@ -262,7 +262,7 @@ pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> 
         link_test::PATH => {
             async move { Ok((encode(&link_test::run(&handler.member, decode(&head)?).await), Body::empty())) }.boxed()
         }
-        link_test::ECHO => link_test::serve_echo(payload).boxed(),
+        link_test::ECHO => async move { link_test::serve_echo(&handler.health, payload).await }.boxed(),
         LEASE => async move {
             handler.custody.leases.grant(decode(&head)?);
             Ok((encode(&()), Body::empty()))

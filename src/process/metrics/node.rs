@@ -42,6 +42,7 @@ const COUNTERS: &[Metric<NodeMetrics>] = &[
         m.collected_orphans
     }),
     ("holdfast_disk_slow_handovers_total", "Leadership transfers caused by a slow disk.", |m| m.handed_over),
+    ("holdfast_link_test_bytes_total", "Bytes received and returned in tests of links.", |m| m.link_test_bytes),
     ("holdfast_split_finished_total", "Shard splits that the node finished as the root leader.", |m| m.splits.finished),
     ("holdfast_split_cancelled_total", "Shard splits that the node cancelled as the root leader.", |m| {
         m.splits.cancelled

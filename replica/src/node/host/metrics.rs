@@ -44,6 +44,8 @@ pub struct NodeMetrics {
     pub slow_disk_us: u64,
     /// Leaderships transferred because the disk was slow.
     pub handed_over: u64,
+    /// The bytes received and returned in tests of links.
+    pub link_test_bytes: u64,
     /// The running scrub and the last completed one.
     pub scrub: ScrubState,
     /// What lifecycle rules have removed, in the groups that this node led.
@@ -79,6 +81,7 @@ impl Host {
             collected_orphans: self.gc_stats.orphans(),
             slow_disk_us: handler.health.slow_sync_us(),
             handed_over: self.slow_disk_transfers.load(Ordering::Relaxed),
+            link_test_bytes: handler.health.link_test_bytes.load(Ordering::Relaxed),
             scrub: handler.scrub.execute(ScrubCommand::Status),
             lifecycle: handler.lifecycle.report(),
             buckets: self.bucket_metrics(),

@@ -28,6 +28,8 @@ const BUSY_INTERVAL: Duration = Duration::from_secs(10);
 const SUSPICIOUS_INTERVAL: Duration = Duration::from_millis(800);
 /// An echo has as many bytes as the node reads and writes in this many milliseconds.
 const ECHO_TRAFFIC_MS: u64 = 333;
+/// Echoes have at most this part of the greatest length while they take less than this part of the limit.
+const PROMPT_DIVISOR: u32 = 8;
 /// A shorter echo would show no more than an empty message.
 const LEN_MIN: usize = 16 << 10;
 /// The round trips of a request.
@@ -130,7 +132,9 @@ impl LinkMonitor {
     }
 
     async fn look_for_slowness(&mut self, began: Instant) -> Next {
-        let len = (self.bytes_per_second * ECHO_TRAFFIC_MS / 1000).min(LEN_MAX as u64) as usize;
+        let was_prompt = self.previous_wait_ms < WAIT_LIMIT_MS / PROMPT_DIVISOR;
+        let len_max = if was_prompt { LEN_MAX / PROMPT_DIVISOR as usize } else { LEN_MAX };
+        let len = (self.bytes_per_second * ECHO_TRAFFIC_MS / 1000).min(len_max as u64) as usize;
         let len = if len < LEN_MIN { 0 } else { len };
         let finding = self.test(len, self.bytes_per_second).await;
 

@@ -1,5 +1,6 @@
 //! Measures the latency and the bandwidth between two nodes, with messages that touch no disk.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout};
 
 use super::window::millis;
-use crate::member::Member;
+use crate::member::{Member, NodeHealth};
 
 /// The path that returns its payload.
 pub const ECHO: &str = "/speed/echo";
@@ -65,6 +66,8 @@ pub(crate) async fn run(member: &Member, test: LinkTest) -> Option<LinkTiming> {
 }
 
 /// Handles [`ECHO`].
-pub async fn serve_echo(payload: Body) -> Result<(Bytes, Body), CallError> {
-    Ok((Bytes::new(), payload.collect(LEN_MAX).await?.into()))
+pub(crate) async fn serve_echo(health: &NodeHealth, payload: Body) -> Result<(Bytes, Body), CallError> {
+    let bytes = payload.collect(LEN_MAX).await?;
+    health.link_test_bytes.fetch_add(2 * bytes.len() as u64, Ordering::Relaxed);
+    Ok((Bytes::new(), bytes.into()))
 }

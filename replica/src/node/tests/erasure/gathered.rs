@@ -91,19 +91,24 @@ impl CodedStand {
     /// Downloads the newest object, and returns the bytes on the network for each byte of the body. The traffic that an
     /// idle cluster has in the same time does not count.
     async fn cost(&self, router: &Router, range: RangeSpec) -> f64 {
-        let net = &self.stand.cluster.net;
         let started = Instant::now();
-        let before = net.bytes_sent();
+        let before = self.bytes_besides_link_tests();
         let download = self.begin_newest(router, range).await;
         let len = download.expected.len();
         download.finish().await;
         // Streams that were dropped may still be sending.
         sleep(Duration::from_millis(10)).await;
 
-        let after = net.bytes_sent();
+        let after = self.bytes_besides_link_tests();
         sleep(started.elapsed()).await;
-        let idle = net.bytes_sent() - after;
+        let idle = self.bytes_besides_link_tests() - after;
         (after - before - idle) as f64 / len as f64
+    }
+
+    fn bytes_besides_link_tests(&self) -> u64 {
+        let cluster = &self.stand.cluster;
+        let hosts = cluster.running().filter_map(|node| node.inner.host().ok());
+        cluster.net.bytes_sent() - hosts.map(|host| host.metrics().link_test_bytes).sum::<u64>()
     }
 
     async fn assert_cost(&self, router: &Router, range: RangeSpec, least: f64) {
