@@ -148,20 +148,31 @@ async fn restore_step(
     request: &UndeleteRequest,
 ) -> Result<Vec<Undeleted>, ClientError> {
     let mut results: Vec<Undeleted> = api.client.request(&format!("{path}{position}"), request).await?;
-    loop {
-        let pending: Vec<_> = results.iter_mut().filter(|result| result.pending).take(PENDING_MAX).collect();
-        if pending.is_empty() {
-            return Ok(results);
-        }
-
-        let keys = pending.iter().map(|result| result.key.clone()).collect();
-        let again = UndeleteRequest { keys, prefix: None, version: request.version.clone(), replace: request.replace };
+    while let Some((again, pending)) = next_pending(request, &mut results) {
         let newer: Vec<Undeleted> = api.client.request(path, &again).await?;
         if newer.len() != pending.len() {
             return Err(api.client.unexpected_response());
         }
         pending.into_iter().zip(newer).for_each(|(result, newer)| *result = newer);
     }
+    Ok(results)
+}
+
+/// The next request for pending keys, and the results that it updates. Only a named version may replace an object: after
+/// a client's write, the newest retained object is the one that the restore was meant to replace.
+fn next_pending<'a>(
+    request: &UndeleteRequest,
+    results: &'a mut [Undeleted],
+) -> Option<(UndeleteRequest, Vec<&'a mut Undeleted>)> {
+    let chosen = results.iter().find(|result| result.pending)?.version.clone();
+    let replace = request.replace && chosen.is_some();
+    let count = if chosen.is_some() { 1 } else { PENDING_MAX };
+    let pending: Vec<_> =
+        results.iter_mut().filter(|result| result.pending && result.version == chosen).take(count).collect();
+
+    let keys = pending.iter().map(|result| result.key.clone()).collect();
+    let version = chosen.or_else(|| request.version.clone());
+    Some((UndeleteRequest { keys, prefix: None, version, replace }, pending))
 }
 
 /// `None` if the server refuses, as release 0.3.0 does.
@@ -230,6 +241,27 @@ mod tests {
         assert!(failure(0, 0, 0).is_some_and(|reason| reason.contains("nothing was restored")));
         assert_eq!(failure(2, 1, 0).as_deref(), Some("1 of 2 objects were not restored"));
         assert!(failure(3, 1, 2).is_some_and(|reason| reason.contains("2 of them are gone")));
+    }
+
+    #[test]
+    fn a_pending_key_is_replaced_only_by_the_version_that_was_chosen_first() {
+        let request = UndeleteRequest { prefix: Some(String::new()), replace: true, ..Default::default() };
+        let versions = [("a", None), ("b", Some("1-5")), ("c", Some("1-5")), ("d", None)];
+        let mut results = versions.map(|(key, version)| Undeleted {
+            key: key.to_owned(),
+            pending: true,
+            version: version.map(str::to_owned),
+            ..Default::default()
+        });
+
+        for (keys, version) in [("ad", None), ("b", Some("1-5")), ("c", Some("1-5"))] {
+            let (again, pending) = next_pending(&request, &mut results).unwrap();
+            assert_eq!(again.keys.concat(), keys);
+            assert_eq!(again.version.as_deref(), version);
+            assert_eq!(again.replace, version.is_some());
+            pending.into_iter().for_each(|result| result.pending = false);
+        }
+        assert!(next_pending(&request, &mut results).is_none());
     }
 
     #[test]

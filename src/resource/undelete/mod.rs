@@ -90,6 +90,10 @@ pub struct Undeleted {
     /// Whether the nodes are still reading the object's data. Request this key again to restore it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub pending: bool,
+    /// The version to request for a pending key, because a write in the meantime changes which one is the newest.
+    /// Without it, the key needs no `replace`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
     /// Marks a last entry that is no result: the keys after `key` were not attempted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub more: bool,

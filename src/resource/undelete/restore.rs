@@ -64,10 +64,14 @@ impl Restorer<'_> {
         let RestoreCheck { admin, bucket, .. } = self.check;
 
         let query = HistoryQuery::Source { bucket: bucket.id, key: key.clone(), seq };
+        let mut chosen = None;
         let outcome = match ask_shard(admin, bucket, self.check.point_of(&key), query).await? {
             Some((HistoryResponse::Source(source), _)) => {
                 if source.object.is_none() && matches!(choice, Choice::BehindMarker { .. }) {
                     return Ok(None);
+                }
+                if self.replace && !source.is_behind_marker {
+                    chosen = source.object.as_ref().map(|object| object.summary.seq);
                 }
                 self.restore(&key, choice, *source).await?
             }
@@ -80,7 +84,9 @@ impl Restorer<'_> {
 
         let back = outcome.is_ok();
         let outcome = outcome.unwrap_or_else(|reason| reason);
-        Ok(Some(Undeleted { key: name, back, pending: outcome == BEING_READ, outcome, ..Default::default() }))
+        let pending = outcome == BEING_READ;
+        let version = chosen.filter(|_| pending).map(|seq| seq.to_string());
+        Ok(Some(Undeleted { key: name, back, pending, version, outcome, ..Default::default() }))
     }
 
     async fn restore(&self, key: &ObjectKey, choice: Choice, source: UndeleteSource) -> Result<Outcome, AdminError> {
