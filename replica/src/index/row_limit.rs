@@ -61,6 +61,10 @@ impl Index {
                     excess.extend(adds_row.then_some(at));
                 }
 
+                // A gateway of 0.3.0 would report a withheld key as a version that does not exist.
+                if self.format() < HISTORY_DETAIL_FORMAT {
+                    return Ok(!excess.is_empty());
+                }
                 for &at in &excess {
                     keys[at] = DeleteKey::placeholder(keys[at].key.clone());
                 }
