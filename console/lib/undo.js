@@ -103,7 +103,7 @@ export async function undo({ bucket, keys, markers }) {
     // A key is pending while the nodes read its data.
     let open = batch;
     while (open.length) {
-      const answer = await call("POST", `v1/buckets/${encodeURIComponent(bucket)}/undelete`, { keys: open });
+      const answer = await call("POST", `v1/buckets/${encodeURIComponent(bucket)}/undelete?pending=true`, { keys: open });
       open = [];
       for (const { key, back: is, pending, outcome } of answer) {
         if (is) back += 1;

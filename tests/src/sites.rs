@@ -179,9 +179,14 @@ impl Site {
 
     /// Reads a path of the first node's admin API.
     pub async fn admin(&self, path: &str) -> Result<Value, String> {
+        self.admin_request(Method::GET, path, "").await
+    }
+
+    /// Like [`admin`](Self::admin), with any method and a body.
+    pub async fn admin_request(&self, method: Method, path: &str, body: &'static str) -> Result<Value, String> {
         let node = self.cluster.nodes().next().ok_or("the cluster has no node")?;
         let token = node.env.iter().find(|(name, _)| name == "HOLDFAST_ADMIN_TOKEN").map(|(_, token)| token.as_str());
-        let response = plain::get(&node.at(node.ports.admin), path, token).await;
+        let response = plain::request(method, &node.at(node.ports.admin), path, token, body).await;
         let (_, body) = response.map_err(|error| error.to_string())?;
         serde_json::from_str(&body).map_err(|_| body)
     }

@@ -108,7 +108,7 @@ async fn restore_all(
     let mut tally = RestoreTally::default();
     let failure = loop {
         let position = after.as_ref().map(|key| format!("&after={}", encode(key))).unwrap_or_default();
-        let path = format!("{bucket}/undelete?step=true{repetition}");
+        let path = format!("{bucket}/undelete?step=true&pending=true{repetition}");
         let mut results = match restore_step(api, &path, &position, request).await {
             Ok(results) => results,
             // The first step may have restored some keys before its response was lost.

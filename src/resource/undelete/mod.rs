@@ -105,6 +105,8 @@ pub struct RestoreSpan {
     pub after: Option<String>,
     /// Whether to respond after a few seconds.
     pub is_step: bool,
+    /// Whether the client requests [pending](Undeleted::pending) keys again. Those of 0.3.0 do not.
+    pub repeats_pending: bool,
     /// The [`RestoreStart`] of an interrupted restore.
     pub started: Option<String>,
 }
@@ -270,6 +272,7 @@ pub async fn undelete(
         check: RestoreCheck::new(admin, &bucket, now_ms)?,
         replace: spec.replace,
         started_ms: started_ms.map_err(AdminError::invalid)?,
+        repeats_pending: span.repeats_pending,
         wait_until: Instant::now() + READ_WAIT,
     };
 

@@ -44,6 +44,8 @@ pub struct Restorer<'a> {
     pub replace: bool,
     /// When the restore that this request continues began, in Unix milliseconds.
     pub started_ms: Option<u64>,
+    /// Without this, the large blobs of a key without an object are verified only for a limited time.
+    pub repeats_pending: bool,
     /// After this, a key whose data is still being read is reported as pending.
     pub wait_until: Instant,
 }
@@ -109,7 +111,8 @@ impl Restorer<'_> {
         if source.current_ms.is_some() && !self.replace {
             return Ok(Err(IN_THE_WAY.to_owned()));
         }
-        if let Some(reason) = self.data_obstacle(key, &object).await? {
+        let must_read = self.repeats_pending || source.current_ms.is_some();
+        if let Some(reason) = self.data_obstacle(key, &object, must_read).await? {
             return Ok(Err(reason.to_owned()));
         }
 
@@ -122,12 +125,17 @@ impl Restorer<'_> {
     }
 
     /// Why the object's data is not known to be readable.
-    async fn data_obstacle(&self, key: &ObjectKey, object: &Object) -> Result<Option<&'static str>, AdminError> {
+    async fn data_obstacle(
+        &self,
+        key: &ObjectKey,
+        object: &Object,
+        must_read: bool,
+    ) -> Result<Option<&'static str>, AdminError> {
         let point = self.check.point_of(key);
         let blobs: Vec<_> = object.blobs().into_iter().map(|blob| (point, blob)).collect();
 
         loop {
-            if let Some(unreadable) = self.check.unreadable(blobs.clone(), true).await? {
+            if let Some(unreadable) = self.check.unreadable(blobs.clone(), must_read).await? {
                 return Ok((!unreadable.is_empty()).then_some(UNREADABLE));
             }
             if Instant::now() >= self.wait_until {

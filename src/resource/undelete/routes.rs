@@ -50,6 +50,7 @@ pub fn routes() -> Vec<Route> {
                 ("after", "With a prefix: continue after the key of the previous response's entry with `more`"),
                 ("started", "When repeating a request: the start time, after which written keys are left alone"),
                 ("step", "With `true`, stop restoring a prefix after a few seconds, and end the response with `more`"),
+                ("pending", "With `true`, read all data first. The client then requests `pending` keys again"),
             ])
             .json(undelete),
     ]
@@ -65,6 +66,7 @@ async fn undelete(admin: Arc<Admin>, request: RouteRequest) -> Result<Vec<Undele
     let span = RestoreSpan {
         after: request.query("after"),
         is_step: request.query("step").as_deref() == Some("true"),
+        repeats_pending: request.query("pending").as_deref() == Some("true"),
         started: request.query("started"),
     };
     super::undelete(&admin, request.parameter(0), &request.body()?, span).await

@@ -76,11 +76,11 @@ async fn a_deleted_key_is_read_to_its_end_however_long_that_takes() -> Test {
     const ROTTEN: usize = 6_000_001;
     const INTACT: usize = 20_000_003;
     let (site, mut s3) = start(single(1, &[])).await?;
-    for (key, len) in [("rewound", ROTTEN), ("p/rotten", ROTTEN), ("p/intact", INTACT)] {
+    for (key, len) in [("rewound", ROTTEN), ("p/rotten", ROTTEN), ("p/intact", INTACT), ("scripted", INTACT)] {
         done(&mut s3, put(BUCKET, key, vec![7_u8; len])).await?;
     }
     let rewind = rewind_to_now(&site).await? + " --prefix rewound";
-    for key in ["rewound", "p/rotten", "p/intact"] {
+    for key in ["rewound", "p/rotten", "p/intact", "scripted"] {
         done(&mut s3, delete(BUCKET, key)).await?;
     }
 
@@ -101,6 +101,11 @@ async fn a_deleted_key_is_read_to_its_end_however_long_that_takes() -> Test {
         fails(&site, &rewind, "has the object's data"),
         fails(&site, "undelete bkt --prefix p/", "1 of 2 objects were not restored"),
     )?;
+
+    // A script that was written for 0.3.0 sends its request once.
+    let request = site.admin_request(Method::POST, "/v1/buckets/bkt/undelete", r#"{"keys":["scripted"]}"#);
+    let results = request.await.map_err(Failure::new)?;
+    must(results[0]["back"] == true, results.to_string())?;
     drop(strace);
 
     for key in ["rewound", "p/rotten"] {
