@@ -1,13 +1,15 @@
 //! Waits in the [queue](super::queue), and issues the permits. A write for which there is room sets no timer.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_wire::id::NodeId;
+use holdfast_wire::pressure::DELAY_LIMIT;
 use parking_lot::Mutex;
 use smallvec::SmallVec;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::demand::{Demand, DiskSet};
 use super::disks::DiskReport;
@@ -18,6 +20,8 @@ use super::writer::{Writer, current_writer};
 pub const WAIT_MAX: Duration = Duration::from_secs(20);
 /// How often the heartbeats are read while writes wait.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
+/// How often a long wait is compared with what explains it.
+const LATENESS_INTERVAL: Duration = Duration::from_millis(250);
 /// The tenant of migrations and other work without a client.
 const CLUSTER_TENANT: &str = "system/cluster";
 
@@ -172,12 +176,18 @@ impl DiskPermit<'_> {
         self.held = Some((demand, room));
     }
 
-    /// Shrinks the windows if the write has taken longer than `expected` since it began.
-    pub fn expect_within(&self, expected: Duration) {
-        let now = Instant::now();
-        if let Some((demand, _)) = self.held.as_ref().filter(|_| now > self.began + expected) {
-            self.gate.queue.lock().disks.note_late(&demand.disks, self.began, now);
+    /// Shrinks the windows once the write has lasted for longer than [`DELAY_LIMIT`], and for a time that `is_explained`
+    /// rejects. Its end would come too late: writes that share the CPU all slow down together, and none may succeed.
+    pub async fn watch_lateness(&self, is_explained: impl Fn(Duration) -> bool) -> Infallible {
+        sleep_until(self.began + DELAY_LIMIT).await;
+        while is_explained(self.began.elapsed()) {
+            sleep(LATENESS_INTERVAL).await;
         }
+
+        if let Some((demand, _)) = &self.held {
+            self.gate.queue.lock().disks.note_late(&demand.disks, self.began, Instant::now());
+        }
+        std::future::pending().await
     }
 
     /// Ends a write for whose result its client has waited.

@@ -127,12 +127,17 @@ impl Client {
         }
 
         tally.lock().begun += 1;
-        for _ in 0..self.len.div_ceil(MIB) {
-            disk.write(file_cost(self.len.min(MIB))).await;
-        }
-        sleep(self.latency).await;
-        if disk.0.lock().is_hidden {
-            permit.expect_within(2 * SECOND);
+        let is_hidden = disk.0.lock().is_hidden;
+        let writing = async {
+            for _ in 0..self.len.div_ceil(MIB) {
+                disk.write(file_cost(self.len.min(MIB))).await;
+            }
+            sleep(self.latency).await;
+        };
+        tokio::select! {
+            biased;
+            () = writing => {}
+            never = permit.watch_lateness(|_: Duration| false), if is_hidden => match never {},
         }
         permit.finish(true);
         tally.lock().stored += 1;
@@ -286,6 +291,19 @@ async fn a_queue_that_the_heartbeats_do_not_show_stays_short_too() {
 
     let (stored, delay) = model.measure(&tally).await;
     assert!(stored > 1080 && delay < 5 * SECOND, "{stored}, {delay:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn late_uploads_shrink_the_window_before_any_of_them_ends() {
+    let mut model = Model::new(1, 10_000 * MIB, HEARTBEAT);
+    model.disk.0.lock().is_hidden = true;
+    let late = model.start(100, Client { latency: 60 * SECOND, ..PATIENT });
+    sleep(3 * SECOND).await;
+    assert_eq!(late.lock().begun, 100);
+
+    let next = model.start(10, Client { latency: SECOND, ..PATIENT });
+    sleep(5 * SECOND).await;
+    assert_eq!(next.lock().begun, 0);
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use futures::{StreamExt, stream};
 use holdfast_wire::bucket::Bucket;
@@ -40,21 +41,31 @@ impl RouterCore {
         let mut permit = self.admit(point, Some(DiskWork::upload(body.len))).await?;
 
         let client = ClientWait::default();
+        let watching = async {
+            if is_received {
+                permit.watch_lateness(|elapsed: Duration| self.is_wait_explained(point, elapsed)).await
+            } else {
+                // The duration of a longer upload also depends on its client.
+                client.follow(&mut permit).await
+            }
+        };
         let uploaded = tokio::select! {
             biased;
             uploaded = self.upload(bucket, key, client.watch(body)) => uploaded,
-            never = client.follow(&mut permit), if !is_received => match never {},
+            never = watching => match never {},
         };
 
-        // The duration of a longer upload also depends on its client.
-        let view = self.view();
-        if let Some(group) = view.shard_of(point).filter(|_| is_received && uploaded.is_ok()) {
-            permit.expect_within(view.with_queue_time(group, DELAY_LIMIT));
-        }
         if !matches!(uploaded, Err(RouteError::Aborted)) {
             permit.finish(uploaded.is_ok());
         }
         uploaded
+    }
+
+    /// Whether the disks of the shard at `point`, or the loss of its quorum, explain an upload that has taken `elapsed`.
+    fn is_wait_explained(&self, point: u64, elapsed: Duration) -> bool {
+        let view = self.view();
+        let with_quorum = view.shard_of(point).filter(|group| view.group_delay(*group, Instant::now()).is_some());
+        with_quorum.is_none_or(|group| elapsed < view.with_queue_time(group, DELAY_LIMIT))
     }
 
     /// The wait is added to `deadline`.
