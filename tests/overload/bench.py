@@ -1,6 +1,6 @@
 """Measures stored objects and their p99 against the offered load, on throttled volumes.
 
-Each store that is named is measured into its own file in --results. --plot draws all files that are there.
+Each store that is named is measured into one file for each volume in --results. --plot draws all files that are there.
 """
 
 import argparse
@@ -78,13 +78,25 @@ def measure_store(name: str, folder: Path, arguments: argparse.Namespace) -> Non
         version = run([binary, "--version"], environment()).stdout.split()[1]
         label = f"{name.title()} {version}, {'2+1' if arguments.erasure else 'three copies'}"
 
-    curves = {}
-    for volume in (VOLUMES[key] for key in arguments.volumes):
-        print(f"{label}; {volume.title}", flush=True)
-        curves[volume.title] = measure_curve(new_store, volume, arguments.stretch)
-
     arguments.results.mkdir(parents=True, exist_ok=True)
-    (arguments.results / f"{name}.json").write_text(json.dumps(asdict(plot.Series(label, curves)), indent=1) + "\n")
+    for key in arguments.volumes:
+        volume = VOLUMES[key]
+        print(f"{label}; {volume.title}", flush=True)
+        result = {"label": label, "points": measure_curve(new_store, volume, arguments.stretch)}
+        (arguments.results / f"{name}-{key}.json").write_text(json.dumps(result, indent=1) + "\n")
+
+
+def read_series(results: Path) -> list[plot.Series]:
+    series = []
+    for name in STORES:
+        files = {volume.title: results / f"{name}-{key}.json" for key, volume in VOLUMES.items()}
+        found = {title: json.loads(file.read_text()) for title, file in files.items() if file.exists()}
+        labels = {result["label"] for result in found.values()}
+        assert len(labels) <= 1, f"{results} mixes the results of {' and '.join(sorted(labels))}"
+
+        if found:
+            series.append(plot.Series(labels.pop(), {title: result["points"] for title, result in found.items()}))
+    return series
 
 
 def main() -> None:
@@ -105,8 +117,7 @@ def main() -> None:
             for name in names:
                 measure_store(name, folder, arguments)
 
-    files = [arguments.results / f"{name}.json" for name in STORES]
-    series = [plot.Series(**json.loads(file.read_text())) for file in files if file.exists()]
+    series = read_series(arguments.results)
     if not series:
         parser.error(f"{arguments.results} has no results; name a store to measure")
 

@@ -1,8 +1,10 @@
 """S3 clients that cost little CPU time. They make one attempt for each request, and record its outcome."""
 
 import asyncio
+import base64
 import collections
 import contextlib
+import hashlib
 import itertools
 import math
 import random
@@ -10,8 +12,8 @@ import resource
 import socket
 import threading
 import time
-from collections.abc import Callable, Coroutine, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Coroutine, Mapping, Sequence
+from dataclasses import dataclass, field
 
 from harness.raw import read_response, sign
 from harness.waiting import until
@@ -35,6 +37,15 @@ class Request:
     method: str
     path: str
     length: int = 0
+    headers: Mapping[str, str] = field(default_factory=dict)
+    # It is repeated as often as `length` requires.
+    piece: bytes | memoryview = PIECE
+
+
+def with_document(method: str, subresource: str, xml: str) -> Request:
+    body = xml.encode()
+    headers = {"content-md5": base64.b64encode(hashlib.md5(body).digest()).decode()}
+    return Request(method, f"{BUCKET}?{subresource}=", len(body), headers, body)
 
 
 def uploads(length: int) -> Callable[[], Request]:
@@ -81,15 +92,15 @@ class Gateway:
         return reader, writer
 
     async def _write(self, writer: asyncio.StreamWriter, request: Request) -> None:
-        headers = {"host": f"{self.address}:{S3_PORT}", "x-amz-content-sha256": "UNSIGNED-PAYLOAD"}
+        headers = {"host": f"{self.address}:{S3_PORT}", "x-amz-content-sha256": "UNSIGNED-PAYLOAD", **request.headers}
         headers = sign(ROOT, request.method, request.path, headers) | {"content-length": str(request.length)}
         lines = "".join(f"{name}: {value}\r\n" for name, value in headers.items())
 
         # A server may respond and close the connection before the body has been sent. The response counts.
         with contextlib.suppress(OSError):
             writer.write(f"{request.method} {request.path} HTTP/1.1\r\n{lines}\r\n".encode())
-            for left in range(request.length, 0, -len(PIECE)):
-                writer.write(PIECE[:left])
+            for left in range(request.length, 0, -len(request.piece)):
+                writer.write(request.piece[:left])
                 await writer.drain()
 
     async def _exchange(self, request: Request) -> str:

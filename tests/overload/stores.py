@@ -4,6 +4,7 @@ import abc
 import contextlib
 import itertools
 import json
+import os
 import urllib.request
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -69,6 +70,17 @@ class Store(abc.ABC):
     def limit(self, iops: int | None = None, bytes_per_second: int | None = None) -> None:
         for throttle in self.throttles.values():
             throttle.limit(iops, bytes_per_second)
+
+    def limit_cpu(self, cores: float) -> None:
+        for machine, throttle in self.throttles.items():
+            throttle.limit_cpu(machine.process, cores)
+
+    def forget_cached_files(self) -> None:
+        """Removes the synced files of these machines from the kernel's cache."""
+        for machine in self.machines:
+            for path in (machine.disks[0].path / "data").rglob("*"):
+                with contextlib.suppress(FileNotFoundError, IsADirectoryError), path.open("rb") as file:
+                    os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
     def _fill(self, blobs_per_node: int) -> None:
         assert send_all(self.addresses[0], [Request("PUT", BUCKET)]) == {OK}

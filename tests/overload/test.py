@@ -1,9 +1,11 @@
 """Slow is not dead: three nodes keep working with overloaded disks, slow syncs, a slow node, or too little CPU.
 
-The disks are so slow that even an unoptimized program waits for them, and not for the CPU.
+The disks are so slow that even an unoptimized program waits for them. Where the CPU is to be the limit, it has a quota.
 """
 
 import argparse
+import dataclasses
+import random
 import sys
 import time
 import traceback
@@ -12,7 +14,7 @@ from pathlib import Path
 from harness import lab
 from harness.lab import Machine
 from harness.waiting import until
-from load import KIB, OK, Figures, Load, Request, downloads, send_all, uploads
+from load import BUCKET, KIB, OK, Figures, Load, Request, downloads, send_all, uploads, with_document
 from stores import Holdfast, Status, sentences
 
 SMALL = uploads(KIB)
@@ -170,6 +172,63 @@ def short_of_cpu(store: Holdfast) -> None:
     assert terms(store.status()) == terms_before, "the stalls have caused an election"
 
 
+def cpu_overload(store: Holdfast) -> None:
+    """Three times as many uploads of 1 MiB arrive as the CPU can store, and their clients give up after ten seconds."""
+    store.limit_cpu(0.2)
+    with Load(store.addresses, uploads(1024 * KIB), clients=6) as load:
+        time.sleep(2)
+        best = measure("six clients", load, 8)
+        assert_none_failed(load)
+    terms_before = terms(store.status())
+
+    with Load(store.addresses, uploads(1024 * KIB), rate=3 * best.rate, timeout=10) as flood:
+        time.sleep(15)
+        overloaded = measure("overload", flood, 15)
+    # The two uploads in three that are not stored are still received and hashed.
+    assert overloaded.rate >= 0.5 * best.rate, "the rate has collapsed"
+    assert terms(store.status()) == terms_before, "the overload has caused an election"
+
+
+def mass_delete(keys: list[str]) -> Request:
+    """Covers every other key with a delete marker, and removes the version of the rest."""
+    versions = ["", "<VersionId>null</VersionId>"]
+    objects = (f"<Object><Key>{key}</Key>{versions[number % 2]}</Object>" for number, key in enumerate(keys))
+    return with_document("POST", "delete", f"<Delete>{''.join(objects)}</Delete>")
+
+
+def cold_delete(store: Holdfast) -> None:
+    """A request deletes keys of a versioned bucket whose rows take seconds to read from the disks."""
+    address = store.addresses[0]
+    # The header gives each row a page of its own, as scattered keys have in a large index.
+    puts = [dataclasses.replace(SMALL(), headers={"cache-control": "x" * 4 * KIB}) for _ in range(800)]
+    # These bodies push the rows out of the index's write buffer, and wait for its flush.
+    filler = [uploads(60 * KIB)() for _ in range(560)]
+    versioning = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
+    assert send_all(address, [*puts, *filler, with_document("PUT", "versioning", versioning)]) == {OK}
+
+    store.forget_cached_files()
+    for gateway in store.addresses:
+        assert send_all(gateway, [Request("GET", path) for path in store.samples]) == {OK}
+    store.limit(iops=100)
+
+    deleted = [put.path for put in random.sample(puts, 500)]
+    with Load(store.addresses, downloads(store.samples), rate=20) as reads:
+        began = time.monotonic()
+        assert send_all(address, [mass_delete([path.removeprefix(f"{BUCKET}/") for path in deleted])]) == {OK}
+        seconds = time.monotonic() - began
+        # The followers read the rows after the response.
+        time.sleep(5)
+        assert_none_failed(reads)
+
+    slowest = max(call.seconds for call in reads.calls)
+    print(f"  the delete took {seconds:.2f} s, and the slowest read {slowest:.2f} s", flush=True)
+    assert seconds > 1, "the rows were not cold"
+    assert slowest < 1, "reads have waited for the delete"
+
+    store.limit()
+    assert send_all(address, [Request("GET", path) for path in deleted]) == {"404"}
+
+
 SCENARIOS = {
     "copies": overload,
     "fragments": overload,
@@ -177,6 +236,8 @@ SCENARIOS = {
     "slow-syncs": slow_syncs,
     "slow-node": slow_node,
     "cpu": short_of_cpu,
+    "cpu-overload": cpu_overload,
+    "cold-delete": cold_delete,
 }
 
 

@@ -17,6 +17,8 @@ from harness.lab import Disk, unsupported
 
 V2 = Path("/sys/fs/cgroup")
 V1 = V2 / "blkio"
+# With a short period, a CPU quota slows a process down and does not stall it.
+CPU_PERIOD_US = 10_000
 
 
 class Throttle:
@@ -28,6 +30,7 @@ class Throttle:
         self.is_v1 = V1.is_dir()
         # No concurrent run has this device, and a later run reuses what a killed one has left.
         self.cgroup = (V1 if self.is_v1 else V2) / f"holdfast-test-{number}"
+        self.cpu_cgroup = V2 / "cpu" / self.cgroup.name if self.is_v1 else self.cgroup
 
         try:
             if not self.is_v1:
@@ -54,8 +57,25 @@ class Throttle:
                     rule = f"{direction[0]}{unit}={limit or 'max'}"
                 (self.cgroup / file).write_text(f"{self.device} {rule}")
 
+    def limit_cpu(self, process: subprocess.Popen, cores: float) -> None:
+        """Lasts until the process ends."""
+        quota = round(cores * CPU_PERIOD_US)
+        try:
+            if self.is_v1:
+                self.cpu_cgroup.mkdir(exist_ok=True)
+                (self.cpu_cgroup / "cpu.cfs_period_us").write_text(str(CPU_PERIOD_US))
+                (self.cpu_cgroup / "cpu.cfs_quota_us").write_text(str(quota))
+                (self.cpu_cgroup / "cgroup.procs").write_text(str(process.pid))
+            else:
+                (V2 / "cgroup.subtree_control").write_text("+cpu")
+                (self.cpu_cgroup / "cpu.max").write_text(f"{quota} {CPU_PERIOD_US}")
+        except OSError as error:
+            unsupported(f"This test needs the cgroup controller cpu: {error}")
+
     def remove(self) -> None:
         self.cgroup.rmdir()
+        if self.cpu_cgroup.exists():
+            self.cpu_cgroup.rmdir()
 
 
 @contextlib.contextmanager
