@@ -104,8 +104,8 @@ def inline_overload(store: Holdfast) -> None:
     capacity = 1024 / (2 * 60)
 
     with Load(store.addresses, uploads(60 * KIB), rate=3 * capacity, timeout=5) as flood:
-        # The index flushes for the first time after 8 seconds, and then every 16.
-        time.sleep(12)
+        # The index flushes for the first time after 8 seconds, and then every 16. The windows adapt during that flush.
+        measure("until the first flush has ended", flood, 24)
         overloaded = measure("overload", flood, 32)
     assert overloaded.rate >= 0.8 * capacity, "the overload has lowered the rate"
 
@@ -220,10 +220,11 @@ def cold_delete(store: Holdfast) -> None:
         time.sleep(5)
         assert_none_failed(reads)
 
-    slowest = max(call.seconds for call in reads.calls)
-    print(f"  the delete took {seconds:.2f} s, and the slowest read {slowest:.2f} s", flush=True)
+    # An apply that reads the rows itself would hold up the reads of five seconds, which are most of them.
+    delayed = [round(call.seconds, 2) for call in reads.calls if call.seconds > 0.4]
+    print(f"  the delete took {seconds:.2f} s; of {len(reads.calls)} reads, these were delayed: {delayed}", flush=True)
     assert seconds > 1, "the rows were not cold"
-    assert slowest < 1, "reads have waited for the delete"
+    assert len(delayed) < len(reads.calls) / 10, "reads have waited for the delete"
 
     store.limit()
     assert send_all(address, [Request("GET", path) for path in deleted]) == {"404"}
