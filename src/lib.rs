@@ -17,6 +17,7 @@ mod host;
 mod http;
 mod iam;
 mod import;
+mod kubernetes;
 mod ldap_client;
 mod master_keys;
 mod mc;

@@ -8,6 +8,7 @@ resources:
   - peers-service.yaml
   - s3-service.yaml
   - replica.yaml
+  - bootstrap.yaml
   - gateway.yaml
   - disruption.yaml
   - autoscaler.yaml

@@ -45,8 +45,7 @@ spec:
           imagePullPolicy: IfNotPresent
           args: [replica]
           envFrom:
-            # Disables bootstrap once the cluster has started (openshift/README.md).
-            - configMapRef: {name: holdfast-started, optional: true}
+            - configMapRef: {name: holdfast-bootstrap}
             - configMapRef: {name: holdfast}
           env:
             - name: POD_NAME

@@ -1,6 +1,6 @@
-//! A client for the few calls to the Kubernetes API that claims need.
+//! A client for the few calls to the Kubernetes API that claims and `holdfast kubernetes` need.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,7 +18,6 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::claim::ClaimId;
 use super::json;
-use crate::config::ClaimsConfig;
 use crate::tls::{Dialer, Sources, TlsError, TlsNet};
 
 /// The timeout of a response's head, and again of its body.
@@ -114,17 +113,18 @@ pub struct Kubernetes {
 }
 
 impl Kubernetes {
-    pub fn new(config: &ClaimsConfig, seams: &Seams, sources: Sources) -> Result<Self, TlsError> {
+    /// `service_account` is the directory with the files `token` and `ca.crt`.
+    pub fn new(url: &str, service_account: &Path, seams: &Seams, sources: Sources) -> Result<Self, TlsError> {
         let mut net: Arc<dyn Net> = seams.net.clone();
-        if config.kubernetes_url.starts_with("https://") {
-            let dialer = Dialer::from_bundles(&sources, &[config.service_account.join("ca.crt")])?;
+        if url.starts_with("https://") {
+            let dialer = Dialer::from_bundles(&sources, &[service_account.join("ca.crt")])?;
             net = Arc::new(TlsNet { inner: net, dialer: Arc::new(dialer) });
         }
         Ok(Self {
             client: HttpClient::pooled(net, seams.turns.clone()),
-            url: config.kubernetes_url.clone(),
+            url: url.to_owned(),
             files: sources.files,
-            token: config.service_account.join("token"),
+            token: service_account.join("token"),
             clock: sources.clock,
             paused_until: Mutex::new(Instant::now()),
         })

@@ -45,7 +45,7 @@ pub use self::access::is_claim_user;
 use self::backlog::Backlog;
 use self::claim::Claim;
 use self::class::Class;
-use self::kubernetes::Kubernetes;
+pub use self::kubernetes::{Kubernetes, KubernetesError};
 use self::provisioner::Provisioner;
 use self::record::Record;
 use self::watch::Watcher;
@@ -72,7 +72,7 @@ impl Claims {
     ) -> Result<Arc<Self>, TlsError> {
         let claims = Arc::new(Self {
             config: config.clone(),
-            kubernetes: Kubernetes::new(config, seams, sources)?,
+            kubernetes: Kubernetes::new(&config.kubernetes_url, &config.service_account, seams, sources)?,
             backlog: Mutex::new(Backlog::new(config)),
             changed: Notify::new(),
         });

@@ -12,7 +12,7 @@ use std::ffi::OsString;
 use clap::{CommandFactory, FromArgMatches, Parser};
 
 use crate::command::{CommandResult, Program, Run, examples, flags};
-use crate::{Release, backup, import, process, resource, watch};
+use crate::{Release, backup, import, kubernetes, process, resource, watch};
 
 pub use self::help::in_one_line;
 
@@ -69,6 +69,7 @@ commands! {
     }
     "Operate a cluster" {
         Cluster(resource::cluster::command::ClusterCommand),
+        Kubernetes(kubernetes::KubernetesCommand),
         Health(resource::health::command::HealthCommand),
         Scrub(resource::scrub::command::ScrubArgs),
         MoveBlobs(resource::data_dir::move_blobs::MoveBlobsCommand),

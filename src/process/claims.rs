@@ -96,7 +96,8 @@ fn kubernetes_url(url: &str) -> Result<String, &'static str> {
     }
 }
 
-fn url_in_pod() -> Option<String> {
+/// The URL of the Kubernetes API, as the kubelet passes it to every pod.
+pub fn url_in_pod() -> Option<String> {
     let (address, port) = (host::variable("KUBERNETES_SERVICE_HOST")?, host::variable("KUBERNETES_SERVICE_PORT")?);
     Some(if address.contains(':') {
         format!("https://[{address}]:{port}")

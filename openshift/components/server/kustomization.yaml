@@ -2,7 +2,7 @@
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:
-  - target: {kind: Deployment}
+  - target: {kind: Deployment, name: holdfast-gateway}
     patch: "{$patch: delete, apiVersion: apps/v1, kind: Deployment, metadata: {name: holdfast-gateway}}"
   - target: {kind: HorizontalPodAutoscaler}
     patch: "{$patch: delete, apiVersion: autoscaling/v2, kind: HorizontalPodAutoscaler, metadata: {name: holdfast-gateway}}"

@@ -11,6 +11,8 @@ defaults of 0.3.0 name a tag. Unlike earlier ones they have `signatureV2`, and u
 {{- if or $inherited (not $image.tag) }}
 {{- $_ := set $image "tag" .Chart.AppVersion }}
 {{- end }}
+{{- /* Releases before 0.4.0 lack `holdfast kubernetes`. */}}
+{{- $_ := set .Values.resolved "olderImage" (regexMatch `^v?0\.[0-3]\.` (toString $image.tag)) }}
 {{- if and $global.imageRegistry (hasPrefix "ghcr.io/" $image.repository) }}
 {{- $_ := set $image "repository" (print (trimSuffix "/" $global.imageRegistry) (trimPrefix "ghcr.io" $image.repository)) }}
 {{- end }}

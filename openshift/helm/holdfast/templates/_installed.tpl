@@ -1,7 +1,7 @@
 {{/*
 Describes the installed release in `.Values.resolved.installed`: the StatefulSet, its pod `spec`, `volumes` by name and
-number of `replicas`, and all `pods` that have not finished. While the StatefulSet is deleted to grow the volumes, its
-pods stand in for it.
+number of `replicas`, and all `pods` with a node or a gateway that have not finished. While the StatefulSet is deleted to
+grow the volumes, its pods stand in for it.
 */}}
 {{- define "holdfast.findInstalled" -}}
 {{- $name := .Release.Name }}
@@ -14,7 +14,8 @@ pods stand in for it.
 {{- range (lookup "v1" "Pod" $namespace "").items }}
 {{- $labels := .metadata.labels | default dict }}
 {{- $ours := and (eq (get $labels "app.kubernetes.io/name") "holdfast") (eq (get $labels "app.kubernetes.io/instance") $name) }}
-{{- if and $ours (not (has .status.phase (list "Succeeded" "Failed"))) }}
+{{- $isPeer := ne (get $labels "app.kubernetes.io/component") "bootstrap" }}
+{{- if and $ours $isPeer (not (has .status.phase (list "Succeeded" "Failed"))) }}
 {{- $pods = append $pods . }}
 {{- if and (not $set) (eq (get $labels "app.kubernetes.io/component") "replica") }}
 {{- $spec = .spec }}
@@ -42,7 +43,7 @@ an earlier one; and `unsafeRevisions`, Helm's Secrets of the earlier ones that h
 {{- $size := lookup "v1" "ConfigMap" $namespace (printf "%s-size" $name) }}
 {{- $older := and .Release.IsUpgrade (not (empty $installed.spec)) (empty $size) }}
 {{- $since := dig "data" "rollback-hooks-since" (ternary .Release.Revision 1 $older) $size | int }}
-{{- $recorded := or (eq $count 1) (dig "data" (printf "more-than-%d" (sub $count 1)) "" $size) }}
+{{- $recorded := or (eq $count 1) (ge (dig "data" "replicas" 0 $size | int) $count) }}
 {{- /* The StatefulSet may have grown already, by `kubectl scale`. */}}
 {{- $grows := and (or $size (lt (int $installed.replicas) $count)) (not $recorded) }}
 {{- $unsafe := list }}
@@ -69,7 +70,7 @@ an earlier one; and `unsafeRevisions`, Helm's Secrets of the earlier ones that h
 {{- $_ := set $installed "unsafeRevisions" $unsafe }}
 {{- end }}
 
-{{/* Adds `stuck`: whether there are replica pods and none is ready, as with a wrong image or setting. */}}
+{{/* Adds whether a replica pod is `ready`, and `stuck`: whether there are some and none is, as with a wrong image or setting. */}}
 {{- define "holdfast.findStuck" -}}
 {{- $installed := .Values.resolved.installed }}
 {{- $found := false }}
@@ -80,6 +81,7 @@ an earlier one; and `unsafeRevisions`, Helm's Secrets of the earlier ones that h
 {{- range .status.conditions }}{{ if and (eq .type "Ready") (eq .status "True") }}{{ $ready = true }}{{ end }}{{ end }}
 {{- end }}
 {{- end }}
+{{- $_ := set $installed "ready" $ready }}
 {{- $_ := set $installed "stuck" (and $found (not $ready)) }}
 {{- end }}
 

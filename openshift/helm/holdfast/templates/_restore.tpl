@@ -1,3 +1,8 @@
+{{/* `auto`, `never`, or empty if bootstrap is allowed until the release has had a cluster. A restore creates a cluster. */}}
+{{- define "holdfast.bootstrapMode" -}}
+{{ ternary (.Values.cluster.bootstrap | default "") "auto" (empty (.Values.restore).from) }}
+{{- end }}
+
 {{/* Environment variables with which empty replicas restore a backup. After `--reuse-values`, keys may be missing. */}}
 {{- define "holdfast.restoreEnv" -}}
 {{- with .Values.restore }}

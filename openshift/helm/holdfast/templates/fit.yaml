@@ -5,7 +5,8 @@ a later one removes them from the cluster. A StatefulSet cannot choose which pod
 pods would make the loss of a zone worse, unless the values allow that.
 
 Only `helm upgrade` sees the number of replicas that it replaces. A rollback runs the hooks that were rendered for its
-target, and Argo CD renders without the cluster. Their Jobs look the number up in this ConfigMap when they start.
+target, and Argo CD renders without the cluster. Their Jobs ask the cluster for its members. If it does not respond, they
+look for surplus pods in DNS and in this ConfigMap.
 */}}
 {{- $values := .Values }}
 {{- $installed := $values.resolved.installed }}
@@ -19,13 +20,12 @@ metadata:
     app.kubernetes.io/component: fit
 data:
   rollback-hooks-since: {{ quote $installed.hooksSince }}
-  {{- range untilStep 1 $count 1 }}
-  more-than-{{ . }}: "--"
-  {{- end }}
+  replicas: {{ quote $count }}
 
 {{- if ne $values.replicas.fit "never" }}
 {{- $job := dict "root" . "component" "fit" }}
-{{- $drain := concat (list "cluster" "fit" (toString $count)) (ternary (list "--allow-shared-zones") list ($values.replicas.allowSharedZones | default false)) }}
+{{- $consent := ternary (list "--allow-shared-zones") list ($values.replicas.allowSharedZones | default false) }}
+{{- $drain := concat (list "cluster" "fit" (toString $count)) $consent }}
 {{- $before := ternary "pre-rollback" "pre-upgrade" $values.resolved.connected }}
 {{- $after := list }}
 {{- /* `fit` refuses fewer nodes than copies, and a restore may have no quorum for hours. */}}
@@ -36,24 +36,17 @@ data:
 {{- include "holdfast.hookJob" (merge (dict "name" "pre-upgrade" "events" "pre-upgrade" "args" $drain) $job) }}
 {{- $after = append $after "post-upgrade" }}
 {{- end }}
----
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: {{ .Release.Name }}-no-drain
-  labels:
-    {{- include "holdfast.labels" . | nindent 4 }}
-    app.kubernetes.io/component: fit
-  annotations:
-    helm.sh/hook: {{ $before }}
-    helm.sh/hook-weight: "-1"
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-data:
-  GATEWAY_ARGUMENT: --config=/dev/stdin
-  COMMAND_ARGUMENT: --help
-{{- /* Release 0.3.0 advised these values for Argo CD, and left no ConfigMap with its size. They cannot start a cluster. */}}
+
+{{- /* Release 0.3.0 advised these values for Argo CD. They cannot start a cluster, and work with an image of any tag. */}}
 {{- $always := and (not $values.resolved.connected) (eq $values.replicas.fit "always") (eq ($values.cluster.bootstrap | default "") "never") (not ($values.restore).from) }}
-{{- include "holdfast.hookJob" (merge (dict "name" $before "events" $before "args" $drain "ifShrinking" (not $always)) $job) }}
+{{- if not (or $always $values.resolved.olderImage) }}
+{{- $target := list (print "--statefulset=" .Release.Name) "--namespace=$(POD_NAMESPACE)" (print "--keep=" $count) }}
+{{- $args := concat (list "kubernetes" "drain") $target (list "--size-file=/etc/holdfast/size/replicas") $consent }}
+{{- include "holdfast.hookJob" (merge (dict "name" $before "events" $before "args" $args "ownGateway" true) $job) }}
+{{- else if or $values.resolved.connected (eq $values.replicas.fit "always") }}
+{{- /* This Job always needs a quorum, so it would block a first sync. */}}
+{{- include "holdfast.hookJob" (merge (dict "name" $before "events" $before "args" $drain) $job) }}
+{{- end }}
 {{- range $after }}
 {{- include "holdfast.hookJob" (merge (dict "name" . "events" . "args" (list "cluster" "fit" (toString $count) "--remove")) $job) }}
 {{- end }}
