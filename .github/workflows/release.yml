@@ -25,7 +25,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
       - name: Install the keys of Debian, whose packages several suites use
         run: sudo apt-get update && sudo apt-get install --yes debian-archive-keyring
-      # Real faults need loop devices and network namespaces. A suite that is skipped fails this step.
+      # Real faults need loop devices and network namespaces. A suite that is skipped, or skips a part, fails this step.
       - name: Run every suite as root
         env:
           DEBIAN_MIRROR: https://deb.debian.org/debian

@@ -139,6 +139,11 @@ def common_values():
         if not (template := spec.get("jobTemplate", {}).get("spec", spec).get("template")):
             continue
         spec, metadata = template["spec"], template["metadata"]
+        must(all(spec.get(key) == value for key, value in same.items()) and spec["affinity"]["nodeAffinity"] == nodes, f"schedule {name}")
+        must(metadata["labels"].get("tier") == "data" and metadata["annotations"] == {"note": "x"}, f"label and annotate the pods of {name}")
+        # It runs neither a node nor a gateway, so it gets none of their settings and Secrets.
+        if name == "shop-bootstrap":
+            continue
         process = (spec.get("initContainers") or spec["containers"])[0]
         env = {entry["name"].removeprefix("HOLDFAST_"): entry.get("value") for entry in process["env"]}
         wanted = {"SCRUB_BYTES": "20971520", "LOG_FORMAT": "text", "PROFILES": "false", "REGION": "eu"}
@@ -146,8 +151,6 @@ def common_values():
         wanted["TRUSTED_PROXIES"] = None if kind == "StatefulSet" else "10.0.0.0/8,fd00::/8"
         must(len(env) == len(process["env"]) and all(env.get(key) == value for key, value in wanted.items()), f"pass the settings to {name}")
         must(("ENCRYPTION_KEYS_FILE" in env) == ("'keys'" in str(spec["volumes"])) == (kind != "StatefulSet"), f"give encryption keys to gateways only: {name}")
-        must(all(spec.get(key) == value for key, value in same.items()) and spec["affinity"]["nodeAffinity"] == nodes, f"schedule {name}")
-        must(metadata["labels"].get("tier") == "data" and metadata["annotations"] == {"note": "x"}, f"label and annotate the pods of {name}")
         for key, found in (("extraVolumes", spec["volumes"]), ("extraVolumeMounts", process["volumeMounts"]), ("extraEnvFrom", process["envFrom"])):
             must(values[key][0] in found, f"pass {key} to {name}")
     must("podAntiAffinity" in pod(made)["affinity"], "keep replicas apart when nodeAffinity is set")

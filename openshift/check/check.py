@@ -165,7 +165,7 @@ def restricted(form, where, document):
     """The rules of restricted-v2 (and of the Pod Security Standard `restricted`), and ours on top."""
     if document["kind"] in CLUSTER_SCOPED:
         complain(where, "is cluster-scoped")
-    if document["kind"] in ("Role", "RoleBinding"):
+    if document["kind"] in ("Role", "RoleBinding") and not workloads.disables_bootstrap(document):
         complain(where, "grants rights that nothing needs")
     if document["kind"] == "Secret":
         complain(where, "ships a secret")
@@ -300,7 +300,7 @@ def policies_for(template, documents):
 def resolves(where, documents):
     """Pods whose way out is bounded find names all the same, also by a resolver that no selector finds."""
     for document in documents:
-        if not (template := pod_template(document)):
+        if not (template := pod_template(document)) or workloads.disables_bootstrap(document):
             continue
         policies = policies_for(template, documents)
         anywhere = [rule for policy in policies for rule in policy["egress"] if "to" not in rule]
@@ -318,7 +318,7 @@ def scraped(at, monitor, documents):
         and any(known["name"] == port for known in document["spec"]["ports"])
     ]
     for document in documents:
-        if not (template := pod_template(document)) or document["kind"] in ("Job", "CronJob"):
+        if not (template := pod_template(document)) or document["kind"] in ("Job", "CronJob") or workloads.disables_bootstrap(document):
             continue
         labels = template["metadata"]["labels"]
         times = sum(service["spec"]["selector"].items() <= labels.items() for service in services)
@@ -326,7 +326,7 @@ def scraped(at, monitor, documents):
             complain(at, f"scrapes the pods of {document['metadata']['name']} {times} times")
         policies = policies_for(template, documents)
         lets = [
-            rule for policy in policies for rule in policy["ingress"]
+            rule for policy in policies for rule in policy.get("ingress", [])
             if any(known["port"] in (port, 9002) for known in rule["ports"])
             and any(peer.get("namespaceSelector") == {} for peer in rule.get("from", [{"namespaceSelector": {}}]))
         ]
@@ -359,6 +359,7 @@ def check(form, text):
     consistent(form, documents)
     resolves(form, documents)
     configured(form, documents)
+    workloads.bootstrap_rights(form, documents)
     return len(documents)
 
 

@@ -1,22 +1,20 @@
-"""The hooks that disable bootstrap and drain pods, under Helm and in Argo CD's order."""
+"""The record that disables bootstrap, and the hooks that drain pods, under Helm and in Argo CD's order."""
 
 import shutil
 from typing import Any
 
 from chart import KUBERNETES, OPENSHIFT, must, pod, render
 from upgrades import replicas, running
+from workloads import mounted, variable
 
 Objects = dict[Any, Any]
 NEVER = {"HOLDFAST_BOOTSTRAP": "never"}
+OLDER_IMAGE = {"image": {"tag": "0.3.0"}}
 RESTORE = {"restore": {"from": "s3://backups"}}
 
 
 def events(one: Objects) -> list[str]:
     return one["metadata"].get("annotations", {}).get("helm.sh/hook", "").split(",")
-
-
-def weight(one: Objects) -> int:
-    return int(one["metadata"]["annotations"]["helm.sh/hook-weight"])
 
 
 def upgrade(found: Objects, values: Objects | None = None) -> Objects:
@@ -30,83 +28,94 @@ def upgrade(found: Objects, values: Objects | None = None) -> Objects:
     return render(values, KUBERNETES, release | found, upgrade=True)
 
 
+def setting(made: Objects) -> Objects:
+    return made["ConfigMap", "shop-bootstrap"]["data"]
+
+
 def bootstrap() -> None:
     installed, synced = render({}, KUBERNETES, {}), render({}, KUBERNETES)
     size = {"ConfigMap/shop-size": installed["ConfigMap", "shop-size"]}
-    started = size | {"ConfigMap/shop-started": {"data": NEVER}}
-    for case, made in (("an installation", installed), ("a sync", synced), ("a corrected installation", upgrade(size))):
-        marker, job = made["ConfigMap", "shop-started"], made["Job", "shop-quorum"]
-        must(made["ConfigMap", "shop-bootstrap"]["data"] == {}, f"allow a bootstrap in {case}")
-        must(
-            marker["data"] == NEVER and events(marker) == events(job) and weight(job) < weight(marker),
-            f"disable bootstrap after the quorum of {case}",
-        )
+    record = {"ConfigMap/shop-bootstrap": {"data": NEVER}}
+    stuck = {"Pod/": {"items": [running(installed, "shop-0", ready=False)]}}
+    started = upgrade(size | record)
+    for case, made in (
+        ("an installation", installed),
+        ("a sync", synced),
+        ("a corrected installation", upgrade(size)),
+        ("an upgrade", started),
+        ("an upgrade during an outage", upgrade(size | record | stuck)),
+        ("the upgrade of a running release from an older chart", upgrade(record)),
+    ):
+        guard = made.get(("Deployment", "shop-bootstrap"))
+        must(setting(made) == {} and guard and events(guard) == [""], f"leave the record to the Deployment in {case}")
+    must(("Job", "shop-quorum") in installed, "let Helm wait for a new cluster")
     must(
-        ("Job", "shop-quorum") not in upgrade(started) and pod(upgrade(started)) == pod(installed),
+        ("Job", "shop-quorum") not in started and pod(started) == pod(installed),
         "neither wait nor restart pods once the cluster has started",
     )
 
-    older = upgrade({"ConfigMap/shop-bootstrap": {"data": NEVER}})["ConfigMap", "shop-started"]
-    must(
-        older["data"] == NEVER and events(older) == ["pre-upgrade"],
-        "keep bootstrap disabled in the upgrade from an older chart",
-    )
-    setting = upgrade({"ConfigMap/shop-bootstrap": {"data": NEVER}})["ConfigMap", "shop-bootstrap"]
-    for found, wanted in ((size, NEVER), (started, {})):
-        after = upgrade(found | {"ConfigMap/shop-bootstrap": setting})["ConfigMap", "shop-bootstrap"]
-        must(setting["data"] == NEVER and after["data"] == wanted, "keep it disabled until a hook has recorded that")
-    must(
-        not upgrade(size | {"ConfigMap/shop-bootstrap": {"data": NEVER}})["ConfigMap", "shop-bootstrap"]["data"],
-        "let an upgrade take back cluster.bootstrap=never",
-    )
-    must(
-        render({"cluster": {"bootstrap": "never"}})["ConfigMap", "shop-bootstrap"]["data"] == NEVER,
-        "obey cluster.bootstrap=never",
-    )
-    for values in (RESTORE, RESTORE | {"cluster": {"bootstrap": "never"}}, {"cluster": {"bootstrap": "auto"}}):
-        for made in (upgrade(started, values), render(values)):
-            reset = made["ConfigMap", "shop-started"]
-            must(
-                not reset.get("data") and not made["ConfigMap", "shop-bootstrap"]["data"],
-                f"allow a new cluster with {values}",
-            )
-            must(
-                "pre-upgrade" in events(reset) and not any("rollback" in event for event in events(reset)),
-                f"not allow one in a rollback to {values}",
-            )
-            must(("Job", "shop-quorum") not in made, f"not wait for the cluster with {values}")
+    inherited = upgrade(record | stuck)["ConfigMap", "shop-bootstrap"]
+    must(inherited["data"] == NEVER, "keep what an older chart has disabled while no pod is ready")
+    for found, wanted in ((stuck, NEVER), ({}, {})):
+        after = upgrade(size | found | {"ConfigMap/shop-bootstrap": inherited})
+        must(setting(after) == wanted, "keep that until the Deployment can record it")
 
-    order = [source["configMapRef"]["name"] for source in pod(synced)["containers"][0]["envFrom"]]
-    must(
-        order == ["shop-started", "shop-no-hooks", "shop-bootstrap"],
-        "let `kubectl apply` start a cluster, unless the values forbid it",
-    )
-    stuck = {"Pod/": {"items": [running(installed, "shop-0", ready=False)]}}
+    never = render({"cluster": {"bootstrap": "never"}})
+    must(setting(never) == NEVER and ("Role", "shop-bootstrap") not in never, "obey cluster.bootstrap=never, without a Role")
+    for values in (RESTORE, RESTORE | {"cluster": {"bootstrap": "never"}}, {"cluster": {"bootstrap": "auto"}}):
+        upgraded, applied = upgrade(size | record, values), render(values)
+        must(events(upgraded["ConfigMap", "shop-bootstrap"]) == ["pre-upgrade"], f"forget the cluster in an upgrade to {values}")
+        must(setting(render(values, KUBERNETES, {})) == {}, f"keep the record in a rollback to {values}")
+        must(setting(applied) == {"HOLDFAST_BOOTSTRAP": "auto"}, f"overwrite the record in a sync of {values}")
+        for made in (upgraded, applied):
+            must(not {("Job", "shop-quorum"), ("Deployment", "shop-bootstrap")} & set(made), f"not await the cluster with {values}")
+
     must(
         events(upgrade(size | stuck)["StatefulSet", "shop"]) == ["pre-upgrade"],
         "replace all pods if the cluster has never started",
     )
     must(
-        events(upgrade(started | stuck)["StatefulSet", "shop"]) == events(upgrade(size)["StatefulSet", "shop"]) == [""],
+        events(upgrade(size | record | stuck)["StatefulSet", "shop"]) == events(upgrade(size)["StatefulSet", "shop"]) == [""],
         "otherwise keep the StatefulSet",
     )
 
+    guard = running(installed, "shop-bootstrap-x", "bootstrap") | {"spec": {"containers": [{}]}}
+    beside = upgrade(size | record | {"Pod/": {"items": [*replicas(installed), guard]}})
+    must(pod(beside) == pod(installed), "not take the Deployment's pod for a peer without TLS")
+
+
+def older_image() -> None:
+    """It lacks `holdfast kubernetes`."""
+    installed, synced, upgraded = render(OLDER_IMAGE, KUBERNETES, {}), render(OLDER_IMAGE), upgrade({}, OLDER_IMAGE)
+    always = render(OLDER_IMAGE | {"replicas": {"fit": "always"}})
+    for made in (installed, synced, upgraded, always):
+        must("'args': ['kubernetes'" not in str(made), "run only commands that the image has")
+
+    must([setting(made) for made in (installed, synced, upgraded)] == [{}, {}, NEVER], "disable bootstrap in the first upgrade")
+    must(("Job", "shop-pre-upgrade") not in synced, "not block the first sync of an older image")
+    for job in (installed["Job", "shop-pre-rollback"], always["Job", "shop-pre-upgrade"]):
+        must(job["spec"]["template"]["spec"]["containers"][0]["args"] == ["cluster", "fit", "3"], "drain with an older image")
+
 
 def drains() -> None:
-    def key(job: Objects) -> str:
-        return job["spec"]["template"]["spec"]["containers"][0]["env"][0]["valueFrom"]["configMapKeyRef"]["key"]
-
-    sizes = {count: render({"replicas": {"count": count}})["ConfigMap", "shop-size"]["data"] for count in (2, 3, 4)}
     synced = render({"extraEnvFrom": [{"secretRef": {"name": "ours"}}]}, OPENSHIFT)
+    must(synced["ConfigMap", "shop-size"]["data"]["replicas"] == "3", "record its size")
     for job in (render({}, KUBERNETES, {})["Job", "shop-pre-rollback"], synced["Job", "shop-pre-upgrade"]):
+        spec = job["spec"]["template"]["spec"]
+        command = spec["containers"][0]
+        must(command["args"][:2] == ["kubernetes", "drain"] and "--keep=3" in command["args"], f"drain in {events(job)}")
+        must("initContainers" not in spec and variable(command, "HOLDFAST_PEERS"), f"need no sidecar in {events(job)}")
+
+        size_file = next(argument for argument in command["args"] if argument.startswith("--size-file="))
         must(
-            [key(job) in size for size in sizes.values()] == [False, False, True],
-            f"drain in {events(job)} exactly if the release is larger",
+            size_file.endswith("/replicas")
+            and mounted(spec, command, size_file.partition("=")[2]).get("configMap") == {"name": "shop-size", "optional": True},
+            f"pass the recorded size in {events(job)}",
         )
 
     spec = synced["Job", "shop-pre-upgrade"]["spec"]["template"]["spec"]
     needed = [volume.get("secret") or volume["configMap"] for volume in spec["volumes"]] + [
-        spec["initContainers"][0]["envFrom"][0]["secretRef"]
+        spec["containers"][0]["envFrom"][0]["secretRef"]
     ]
     must(
         "serviceAccountName" not in spec and all(source.get("optional") for source in needed),
@@ -171,5 +180,6 @@ def older_revisions() -> None:
 def check() -> None:
     if shutil.which("helm"):
         bootstrap()
+        older_image()
         drains()
         older_revisions()

@@ -1,4 +1,30 @@
 ---
+# Source: holdfast/templates/bootstrap-guard.yaml
+# Egress to the Kubernetes API.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: holdfast-bootstrap
+  labels:
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+    app.kubernetes.io/instance: holdfast
+    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/component: bootstrap
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: holdfast
+      app.kubernetes.io/instance: holdfast
+      app.kubernetes.io/component: bootstrap
+  policyTypes: [Ingress, Egress]
+  egress:
+    - ports:
+        - {port: 443, protocol: TCP}
+        - {port: 6443, protocol: TCP}
+        - {port: 8443, protocol: TCP}
+---
 # Source: holdfast/templates/services.yaml
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -70,6 +96,20 @@ spec:
       app.kubernetes.io/instance: holdfast
       app.kubernetes.io/component: replica
 ---
+# Source: holdfast/templates/bootstrap-guard.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: holdfast-bootstrap
+  labels:
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+    app.kubernetes.io/instance: holdfast
+    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/component: bootstrap
+automountServiceAccountToken: false
+---
 # Source: holdfast/templates/services.yaml
 apiVersion: v1
 kind: ServiceAccount
@@ -111,8 +151,7 @@ metadata:
     app.kubernetes.io/component: fit
 data:
   rollback-hooks-since: "1"
-  more-than-1: "--"
-  more-than-2: "--"
+  replicas: "3"
 ---
 # Source: holdfast/templates/services.yaml
 apiVersion: v1
@@ -126,6 +165,39 @@ metadata:
     app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
   annotations: {service.beta.openshift.io/inject-cabundle: "true"}
+---
+# Source: holdfast/templates/bootstrap-guard.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: holdfast-bootstrap
+  labels:
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+    app.kubernetes.io/instance: holdfast
+    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/component: bootstrap
+rules:
+  - {apiGroups: [apps], resources: [statefulsets], resourceNames: ["holdfast"], verbs: [get]}
+  - {apiGroups: [""], resources: [configmaps], resourceNames: ["holdfast-bootstrap"], verbs: [get, patch]}
+---
+# Source: holdfast/templates/bootstrap-guard.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: holdfast-bootstrap
+  labels:
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+    app.kubernetes.io/instance: holdfast
+    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/component: bootstrap
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: holdfast-bootstrap}
+subjects:
+  # Without a namespace, the subject is in that of the RoleBinding.
+  - {kind: ServiceAccount, name: holdfast-bootstrap}
 ---
 # Source: holdfast/templates/services.yaml
 apiVersion: v1
@@ -170,6 +242,74 @@ spec:
     app.kubernetes.io/component: replica
   ports:
     - {name: s3, port: 9000, targetPort: s3, protocol: TCP}
+---
+# Source: holdfast/templates/bootstrap-guard.yaml
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: holdfast-bootstrap
+  labels:
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+    app.kubernetes.io/instance: holdfast
+    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/component: bootstrap
+spec:
+  replicas: 1
+  revisionHistoryLimit: 2
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: holdfast
+      app.kubernetes.io/instance: holdfast
+      app.kubernetes.io/component: bootstrap
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: bootstrap
+        app.kubernetes.io/instance: holdfast
+        app.kubernetes.io/managed-by: Helm
+        app.kubernetes.io/name: holdfast
+        app.kubernetes.io/part-of: holdfast
+        app.kubernetes.io/version: 0.4.0
+    spec:
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      serviceAccountName: holdfast-bootstrap
+      terminationGracePeriodSeconds: 1
+      securityContext:
+        runAsNonRoot: true
+        seccompProfile: {type: RuntimeDefault}
+      containers:
+        - name: holdfast
+          image: "ghcr.io/holdfast-s3/holdfast:0.4.0"
+          imagePullPolicy: IfNotPresent
+          args:
+            - kubernetes
+            - disable-bootstrap
+            - --statefulset=holdfast
+            - --namespace=$(POD_NAMESPACE)
+            - --service-account=/etc/holdfast/kubernetes
+          env:
+            - name: POD_NAMESPACE
+              valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+          ports: []
+          terminationMessagePolicy: FallbackToLogsOnError
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          resources:
+            requests: {cpu: 10m, memory: 32Mi}
+            limits: {memory: 128Mi}
+          volumeMounts:
+            - {name: kubernetes, mountPath: /etc/holdfast/kubernetes, readOnly: true}
+      volumes:
+        - name: kubernetes
+          projected:
+            sources:
+              - serviceAccountToken: {path: token, expirationSeconds: 3600}
+              - configMap: {name: kube-root-ca.crt, items: [{key: ca.crt, path: ca.crt}]}
 ---
 # Source: holdfast/templates/replica.yaml
 apiVersion: apps/v1
@@ -239,8 +379,6 @@ spec:
           imagePullPolicy: IfNotPresent
           args: [server]
           envFrom:
-            - configMapRef: {name: holdfast-started, optional: true}
-            - configMapRef: {name: holdfast-no-hooks, optional: true}
             - configMapRef: {name: holdfast-bootstrap}
           env:
             - name: POD_NAME
@@ -403,260 +541,6 @@ spec:
   tls: {"insecureEdgeTerminationPolicy":"None","termination":"reencrypt"}
   wildcardPolicy: None
 ---
-# Source: holdfast/templates/bootstrap.yaml
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: holdfast-no-hooks
-  labels:
-    app.kubernetes.io/name: holdfast
-    app.kubernetes.io/part-of: holdfast
-    app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.4.0"
-    app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/component: replica
-  annotations:
-    helm.sh/hook: pre-rollback
-    helm.sh/hook-weight: "-1"
-    helm.sh/hook-delete-policy: before-hook-creation
-data: {HOLDFAST_BOOTSTRAP: auto}
----
-# Source: holdfast/templates/bootstrap.yaml
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: holdfast-started
-  labels:
-    app.kubernetes.io/name: holdfast
-    app.kubernetes.io/part-of: holdfast
-    app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.4.0"
-    app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/component: replica
-  annotations:
-    helm.sh/hook: post-install,post-upgrade,post-rollback
-    helm.sh/hook-weight: "-1"
-    helm.sh/hook-delete-policy: before-hook-creation
-data: {HOLDFAST_BOOTSTRAP: never}
----
-# Source: holdfast/templates/fit.yaml
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: holdfast-no-drain
-  labels:
-    app.kubernetes.io/name: holdfast
-    app.kubernetes.io/part-of: holdfast
-    app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.4.0"
-    app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/component: fit
-  annotations:
-    helm.sh/hook: pre-upgrade
-    helm.sh/hook-weight: "-1"
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-data:
-  GATEWAY_ARGUMENT: --config=/dev/stdin
-  COMMAND_ARGUMENT: --help
----
-# Source: holdfast/templates/bootstrap.yaml
-apiVersion: batch/v1
-kind: Job
-metadata:
-  name: holdfast-quorum
-  labels:
-    app.kubernetes.io/name: holdfast
-    app.kubernetes.io/part-of: holdfast
-    app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.4.0"
-    app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/component: quorum
-  annotations:
-    helm.sh/hook: post-install,post-upgrade,post-rollback
-    helm.sh/hook-weight: "-2"
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-    helm.sh/hook-output-log-policy: hook-failed
-spec:
-  backoffLimit: 3
-  activeDeadlineSeconds: 3600
-  # `kubectl apply` neither deletes a hook nor can change a Job.
-  ttlSecondsAfterFinished: 600
-  template:
-    metadata:
-      labels:
-        app.kubernetes.io/component: quorum
-        app.kubernetes.io/instance: holdfast
-        app.kubernetes.io/managed-by: Helm
-        app.kubernetes.io/name: holdfast
-        app.kubernetes.io/part-of: holdfast
-        app.kubernetes.io/version: 0.4.0
-    spec:
-      automountServiceAccountToken: false
-      containers:
-      - args:
-        - bucket
-        - list
-        image: ghcr.io/holdfast-s3/holdfast:0.4.0
-        imagePullPolicy: IfNotPresent
-        name: quorum
-        ports: []
-        resources:
-          limits:
-            memory: 512Mi
-          requests:
-            cpu: 100m
-            memory: 128Mi
-        securityContext:
-          allowPrivilegeEscalation: false
-          capabilities:
-            drop:
-            - ALL
-          readOnlyRootFilesystem: true
-        terminationMessagePolicy: FallbackToLogsOnError
-      enableServiceLinks: false
-      initContainers:
-      - args:
-        - gateway
-        - --background=false
-        - --s3-listen
-        - 127.0.0.1:9000
-        - --linger-seconds
-        - "0"
-        env:
-        - name: POD_NAME
-          valueFrom:
-            fieldRef:
-              fieldPath: metadata.name
-        - name: POD_NAMESPACE
-          valueFrom:
-            fieldRef:
-              fieldPath: metadata.namespace
-        - name: HOLDFAST_PEERS
-          value: holdfast-0=holdfast-0.holdfast-peers.$(POD_NAMESPACE).svc:9003,holdfast-1=holdfast-1.holdfast-peers.$(POD_NAMESPACE).svc:9003,holdfast-2=holdfast-2.holdfast-peers.$(POD_NAMESPACE).svc:9003
-        - name: HOLDFAST_LOG
-          value: info
-        - name: HOLDFAST_LOG_FORMAT
-          value: json
-        - name: HOLDFAST_CLUSTER_SECRET_FILE
-          value: /etc/holdfast/secret/cluster-secret
-        - name: HOLDFAST_OTHER_CLUSTER_SECRET
-          valueFrom:
-            secretKeyRef:
-              key: other-cluster-secret
-              name: holdfast
-              optional: true
-        - name: HOLDFAST_PEER_CERT
-          value: /etc/holdfast/peer-tls/tls.crt
-        - name: HOLDFAST_PEER_KEY
-          value: /etc/holdfast/peer-tls/tls.key
-        - name: HOLDFAST_PEER_CA
-          value: /etc/holdfast/ca/service-ca.crt
-        - name: HOLDFAST_ROOT_ACCESS_KEY_FILE
-          value: /etc/holdfast/secret/root-access-key
-        - name: HOLDFAST_ROOT_SECRET_KEY_FILE
-          value: /etc/holdfast/secret/root-secret-key
-        - name: HOLDFAST_KMS_CA
-          value: /etc/holdfast/kms/ca.crt
-        - name: HOLDFAST_KMS_DEFAULT_KEY
-          value: holdfast
-        - name: HOLDFAST_KMS_KUBERNETES_ROLE
-          value: holdfast
-        - name: HOLDFAST_KMS_KUBERNETES_TOKEN_FILE
-          value: /etc/holdfast/kms/credential
-        - name: HOLDFAST_KMS_SSE_S3_KEY
-          value: holdfast
-        - name: HOLDFAST_KMS_URL
-          value: https://vault.vault.svc:8200
-        - name: HOLDFAST_TLS_CERT
-          value: /etc/holdfast/tls/tls.crt
-        - name: HOLDFAST_TLS_KEY
-          value: /etc/holdfast/tls/tls.key
-        - name: HOLDFAST_TLS_PLAIN
-          value: admin,ops
-        image: ghcr.io/holdfast-s3/holdfast:0.4.0
-        imagePullPolicy: IfNotPresent
-        name: gateway
-        ports:
-        - containerPort: 9002
-          name: ops
-          protocol: TCP
-        resources:
-          limits:
-            memory: 512Mi
-          requests:
-            cpu: 100m
-            memory: 128Mi
-        restartPolicy: Always
-        securityContext:
-          allowPrivilegeEscalation: false
-          capabilities:
-            drop:
-            - ALL
-          readOnlyRootFilesystem: true
-        startupProbe:
-          exec:
-            command:
-            - /usr/bin/holdfast
-            - bucket
-            - list
-          failureThreshold: 150
-          periodSeconds: 2
-          timeoutSeconds: 10
-        volumeMounts:
-        - mountPath: /etc/holdfast/secret
-          name: secret
-          readOnly: true
-        - mountPath: /etc/holdfast/kms
-          name: kms
-          readOnly: true
-        - mountPath: /etc/holdfast/peer-tls
-          name: peer-tls
-          readOnly: true
-        - mountPath: /etc/holdfast/ca
-          name: ca
-          readOnly: true
-        - mountPath: /etc/holdfast/tls
-          name: tls
-          readOnly: true
-      restartPolicy: Never
-      securityContext:
-        runAsNonRoot: true
-        seccompProfile:
-          type: RuntimeDefault
-      serviceAccountName: holdfast
-      volumes:
-      - name: secret
-        secret:
-          items:
-          - key: cluster-secret
-            path: cluster-secret
-          - key: root-access-key
-            path: root-access-key
-          - key: root-secret-key
-            path: root-secret-key
-          secretName: holdfast
-      - name: kms
-        projected:
-          sources:
-          - serviceAccountToken:
-              audience: vault
-              expirationSeconds: 3600
-              path: credential
-          - secret:
-              items:
-              - key: ca.crt
-                path: ca.crt
-              name: vault-ca
-      - name: peer-tls
-        secret:
-          secretName: holdfast-peers-tls
-      - configMap:
-          name: holdfast-ca
-        name: ca
-      - name: tls
-        secret:
-          secretName: holdfast-s3-tls
----
 # Source: holdfast/templates/fit.yaml
 apiVersion: batch/v1
 kind: Job
@@ -677,10 +561,6 @@ metadata:
 spec:
   backoffLimit: 3
   activeDeadlineSeconds: 3600
-  # Waiting for a slow gateway or for a quorum is not a failed drain.
-  podFailurePolicy:
-    rules:
-      - {action: Ignore, onExitCodes: {containerName: quorum, operator: NotIn, values: [0]}}
   # `kubectl apply` neither deletes a hook nor can change a Job.
   ttlSecondsAfterFinished: 600
   template:
@@ -696,47 +576,12 @@ spec:
       automountServiceAccountToken: false
       containers:
       - args:
-        - cluster
-        - fit
-        - "3"
-        - $(COMMAND_ARGUMENT)
-        env:
-        - name: COMMAND_ARGUMENT
-          valueFrom:
-            configMapKeyRef:
-              key: more-than-3
-              name: holdfast-size
-              optional: true
-        envFrom:
-        - configMapRef:
-            name: holdfast-no-drain
-        image: ghcr.io/holdfast-s3/holdfast:0.4.0
-        imagePullPolicy: IfNotPresent
-        name: fit
-        ports: []
-        resources:
-          limits:
-            memory: 512Mi
-          requests:
-            cpu: 100m
-            memory: 128Mi
-        securityContext:
-          allowPrivilegeEscalation: false
-          capabilities:
-            drop:
-            - ALL
-          readOnlyRootFilesystem: true
-        terminationMessagePolicy: FallbackToLogsOnError
-      enableServiceLinks: false
-      initContainers:
-      - args:
-        - gateway
-        - --background=false
-        - --s3-listen
-        - 127.0.0.1:9000
-        - --linger-seconds
-        - "0"
-        - $(GATEWAY_ARGUMENT)
+        - kubernetes
+        - drain
+        - --statefulset=holdfast
+        - --namespace=$(POD_NAMESPACE)
+        - --keep=3
+        - --size-file=/etc/holdfast/size/replicas
         env:
         - name: POD_NAME
           valueFrom:
@@ -788,40 +633,23 @@ spec:
           value: /etc/holdfast/tls/tls.key
         - name: HOLDFAST_TLS_PLAIN
           value: admin,ops
-        - name: GATEWAY_ARGUMENT
-          valueFrom:
-            configMapKeyRef:
-              key: more-than-3
-              name: holdfast-size
-              optional: true
-        envFrom:
-        - configMapRef:
-            name: holdfast-no-drain
         image: ghcr.io/holdfast-s3/holdfast:0.4.0
         imagePullPolicy: IfNotPresent
-        lifecycle:
-          postStart:
-            sleep:
-              seconds: 4
-        name: gateway
-        ports:
-        - containerPort: 9002
-          name: ops
-          protocol: TCP
+        name: fit
+        ports: []
         resources:
           limits:
             memory: 512Mi
           requests:
             cpu: 100m
             memory: 128Mi
-        restartPolicy: Always
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:
             drop:
             - ALL
           readOnlyRootFilesystem: true
-        stdin: true
+        terminationMessagePolicy: FallbackToLogsOnError
         volumeMounts:
         - mountPath: /etc/holdfast/secret
           name: secret
@@ -838,37 +666,10 @@ spec:
         - mountPath: /etc/holdfast/tls
           name: tls
           readOnly: true
-      - args:
-        - bucket
-        - list
-        - $(COMMAND_ARGUMENT)
-        env:
-        - name: COMMAND_ARGUMENT
-          valueFrom:
-            configMapKeyRef:
-              key: more-than-3
-              name: holdfast-size
-              optional: true
-        envFrom:
-        - configMapRef:
-            name: holdfast-no-drain
-        image: ghcr.io/holdfast-s3/holdfast:0.4.0
-        imagePullPolicy: IfNotPresent
-        name: quorum
-        ports: []
-        resources:
-          limits:
-            memory: 512Mi
-          requests:
-            cpu: 100m
-            memory: 128Mi
-        securityContext:
-          allowPrivilegeEscalation: false
-          capabilities:
-            drop:
-            - ALL
-          readOnlyRootFilesystem: true
-        terminationMessagePolicy: FallbackToLogsOnError
+        - mountPath: /etc/holdfast/size
+          name: release-size
+          readOnly: true
+      enableServiceLinks: false
       restartPolicy: Never
       securityContext:
         runAsNonRoot: true
@@ -912,6 +713,10 @@ spec:
         secret:
           optional: true
           secretName: holdfast-s3-tls
+      - configMap:
+          name: holdfast-size
+          optional: true
+        name: release-size
 ---
 # Source: holdfast/templates/fit.yaml
 apiVersion: batch/v1

@@ -91,7 +91,7 @@ metadata:
     app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: replica
-data: {}
+data: {HOLDFAST_BOOTSTRAP: auto}
 ---
 # Source: holdfast/templates/fit.yaml
 apiVersion: v1
@@ -107,11 +107,7 @@ metadata:
     app.kubernetes.io/component: fit
 data:
   rollback-hooks-since: "1"
-  more-than-1: "--"
-  more-than-2: "--"
-  more-than-3: "--"
-  more-than-4: "--"
-  more-than-5: "--"
+  replicas: "6"
 ---
 # Source: holdfast/templates/services.yaml
 apiVersion: v1
@@ -238,8 +234,6 @@ spec:
           imagePullPolicy: IfNotPresent
           args: [server]
           envFrom:
-            - configMapRef: {name: holdfast-started, optional: true}
-            - configMapRef: {name: holdfast-no-hooks, optional: true}
             - configMapRef: {name: holdfast-bootstrap}
           env:
             - name: POD_NAME
@@ -397,44 +391,6 @@ spec:
   tls: {"insecureEdgeTerminationPolicy":"None","termination":"reencrypt"}
   wildcardPolicy: None
 ---
-# Source: holdfast/templates/bootstrap.yaml
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: holdfast-started
-  labels:
-    app.kubernetes.io/name: holdfast
-    app.kubernetes.io/part-of: holdfast
-    app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.4.0"
-    app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/component: replica
-  annotations:
-    helm.sh/hook: pre-install,pre-upgrade
-    helm.sh/hook-weight: "-1"
-    helm.sh/hook-delete-policy: before-hook-creation
-data: {}
----
-# Source: holdfast/templates/fit.yaml
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: holdfast-no-drain
-  labels:
-    app.kubernetes.io/name: holdfast
-    app.kubernetes.io/part-of: holdfast
-    app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.4.0"
-    app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/component: fit
-  annotations:
-    helm.sh/hook: pre-upgrade
-    helm.sh/hook-weight: "-1"
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-data:
-  GATEWAY_ARGUMENT: --config=/dev/stdin
-  COMMAND_ARGUMENT: --help
----
 # Source: holdfast/templates/fit.yaml
 apiVersion: batch/v1
 kind: Job
@@ -455,10 +411,6 @@ metadata:
 spec:
   backoffLimit: 3
   activeDeadlineSeconds: 3600
-  # Waiting for a slow gateway or for a quorum is not a failed drain.
-  podFailurePolicy:
-    rules:
-      - {action: Ignore, onExitCodes: {containerName: quorum, operator: NotIn, values: [0]}}
   # `kubectl apply` neither deletes a hook nor can change a Job.
   ttlSecondsAfterFinished: 600
   template:
@@ -474,47 +426,12 @@ spec:
       automountServiceAccountToken: false
       containers:
       - args:
-        - cluster
-        - fit
-        - "6"
-        - $(COMMAND_ARGUMENT)
-        env:
-        - name: COMMAND_ARGUMENT
-          valueFrom:
-            configMapKeyRef:
-              key: more-than-6
-              name: holdfast-size
-              optional: true
-        envFrom:
-        - configMapRef:
-            name: holdfast-no-drain
-        image: ghcr.io/holdfast-s3/holdfast:0.4.0
-        imagePullPolicy: IfNotPresent
-        name: fit
-        ports: []
-        resources:
-          limits:
-            memory: 512Mi
-          requests:
-            cpu: 100m
-            memory: 128Mi
-        securityContext:
-          allowPrivilegeEscalation: false
-          capabilities:
-            drop:
-            - ALL
-          readOnlyRootFilesystem: true
-        terminationMessagePolicy: FallbackToLogsOnError
-      enableServiceLinks: false
-      initContainers:
-      - args:
-        - gateway
-        - --background=false
-        - --s3-listen
-        - 127.0.0.1:9000
-        - --linger-seconds
-        - "0"
-        - $(GATEWAY_ARGUMENT)
+        - kubernetes
+        - drain
+        - --statefulset=holdfast
+        - --namespace=$(POD_NAMESPACE)
+        - --keep=6
+        - --size-file=/etc/holdfast/size/replicas
         env:
         - name: POD_NAME
           valueFrom:
@@ -554,70 +471,9 @@ spec:
           value: /etc/holdfast/tls/tls.key
         - name: HOLDFAST_TLS_PLAIN
           value: admin,ops
-        - name: GATEWAY_ARGUMENT
-          valueFrom:
-            configMapKeyRef:
-              key: more-than-6
-              name: holdfast-size
-              optional: true
-        envFrom:
-        - configMapRef:
-            name: holdfast-no-drain
         image: ghcr.io/holdfast-s3/holdfast:0.4.0
         imagePullPolicy: IfNotPresent
-        lifecycle:
-          postStart:
-            sleep:
-              seconds: 4
-        name: gateway
-        ports:
-        - containerPort: 9002
-          name: ops
-          protocol: TCP
-        resources:
-          limits:
-            memory: 512Mi
-          requests:
-            cpu: 100m
-            memory: 128Mi
-        restartPolicy: Always
-        securityContext:
-          allowPrivilegeEscalation: false
-          capabilities:
-            drop:
-            - ALL
-          readOnlyRootFilesystem: true
-        stdin: true
-        volumeMounts:
-        - mountPath: /etc/holdfast/secret
-          name: secret
-          readOnly: true
-        - mountPath: /etc/holdfast/peer-tls
-          name: peer-tls
-          readOnly: true
-        - mountPath: /etc/holdfast/ca
-          name: ca
-          readOnly: true
-        - mountPath: /etc/holdfast/tls
-          name: tls
-          readOnly: true
-      - args:
-        - bucket
-        - list
-        - $(COMMAND_ARGUMENT)
-        env:
-        - name: COMMAND_ARGUMENT
-          valueFrom:
-            configMapKeyRef:
-              key: more-than-6
-              name: holdfast-size
-              optional: true
-        envFrom:
-        - configMapRef:
-            name: holdfast-no-drain
-        image: ghcr.io/holdfast-s3/holdfast:0.4.0
-        imagePullPolicy: IfNotPresent
-        name: quorum
+        name: fit
         ports: []
         resources:
           limits:
@@ -632,6 +488,23 @@ spec:
             - ALL
           readOnlyRootFilesystem: true
         terminationMessagePolicy: FallbackToLogsOnError
+        volumeMounts:
+        - mountPath: /etc/holdfast/secret
+          name: secret
+          readOnly: true
+        - mountPath: /etc/holdfast/peer-tls
+          name: peer-tls
+          readOnly: true
+        - mountPath: /etc/holdfast/ca
+          name: ca
+          readOnly: true
+        - mountPath: /etc/holdfast/tls
+          name: tls
+          readOnly: true
+        - mountPath: /etc/holdfast/size
+          name: release-size
+          readOnly: true
+      enableServiceLinks: false
       restartPolicy: Never
       securityContext:
         runAsNonRoot: true
@@ -662,3 +535,7 @@ spec:
         secret:
           optional: true
           secretName: holdfast-s3-tls
+      - configMap:
+          name: holdfast-size
+          optional: true
+        name: release-size

@@ -8,6 +8,59 @@ metadata:
   name: holdfast
 ---
 apiVersion: v1
+automountServiceAccountToken: false
+kind: ServiceAccount
+metadata:
+  labels:
+    app.kubernetes.io/component: bootstrap
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+  name: holdfast-bootstrap
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  labels:
+    app.kubernetes.io/component: bootstrap
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+  name: holdfast-bootstrap
+rules:
+- apiGroups:
+  - apps
+  resourceNames:
+  - holdfast
+  resources:
+  - statefulsets
+  verbs:
+  - get
+- apiGroups:
+  - ""
+  resourceNames:
+  - holdfast-bootstrap
+  resources:
+  - configmaps
+  verbs:
+  - get
+  - patch
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  labels:
+    app.kubernetes.io/component: bootstrap
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+  name: holdfast-bootstrap
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: holdfast-bootstrap
+subjects:
+- kind: ServiceAccount
+  name: holdfast-bootstrap
+---
+apiVersion: v1
 data:
   HOLDFAST_LOG: info
   HOLDFAST_LOG_FORMAT: json
@@ -19,6 +72,15 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
   name: holdfast
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  labels:
+    app.kubernetes.io/component: bootstrap
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+  name: holdfast-bootstrap
 ---
 apiVersion: v1
 kind: ConfigMap
@@ -75,6 +137,82 @@ spec:
   selector:
     app.kubernetes.io/component: replica
     app.kubernetes.io/name: holdfast
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  labels:
+    app.kubernetes.io/component: bootstrap
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+  name: holdfast-bootstrap
+spec:
+  replicas: 1
+  revisionHistoryLimit: 2
+  selector:
+    matchLabels:
+      app.kubernetes.io/component: bootstrap
+      app.kubernetes.io/name: holdfast
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: bootstrap
+        app.kubernetes.io/name: holdfast
+        app.kubernetes.io/part-of: holdfast
+    spec:
+      automountServiceAccountToken: false
+      containers:
+      - args:
+        - kubernetes
+        - disable-bootstrap
+        - --statefulset=holdfast
+        - --namespace=$(POD_NAMESPACE)
+        - --service-account=/etc/holdfast/kubernetes
+        env:
+        - name: POD_NAMESPACE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.namespace
+        image: ghcr.io/holdfast-s3/holdfast:0.4.0
+        imagePullPolicy: IfNotPresent
+        name: holdfast
+        ports: []
+        resources:
+          limits:
+            memory: 128Mi
+          requests:
+            cpu: 10m
+            memory: 32Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        terminationMessagePolicy: FallbackToLogsOnError
+        volumeMounts:
+        - mountPath: /etc/holdfast/kubernetes
+          name: kubernetes
+          readOnly: true
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: holdfast-bootstrap
+      terminationGracePeriodSeconds: 1
+      volumes:
+      - name: kubernetes
+        projected:
+          sources:
+          - serviceAccountToken:
+              expirationSeconds: 3600
+              path: token
+          - configMap:
+              items:
+              - key: ca.crt
+                path: ca.crt
+              name: kube-root-ca.crt
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -165,8 +303,7 @@ spec:
               optional: true
         envFrom:
         - configMapRef:
-            name: holdfast-started
-            optional: true
+            name: holdfast-bootstrap
         - configMapRef:
             name: holdfast
         image: ghcr.io/holdfast-s3/holdfast:0.4.0
@@ -306,6 +443,31 @@ spec:
       app.kubernetes.io/component: replica
       app.kubernetes.io/name: holdfast
   unhealthyPodEvictionPolicy: IfHealthyBudget
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  labels:
+    app.kubernetes.io/component: bootstrap
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+  name: holdfast-bootstrap
+spec:
+  egress:
+  - ports:
+    - port: 443
+      protocol: TCP
+    - port: 6443
+      protocol: TCP
+    - port: 8443
+      protocol: TCP
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/component: bootstrap
+      app.kubernetes.io/name: holdfast
+  policyTypes:
+  - Ingress
+  - Egress
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

@@ -4,6 +4,7 @@ import re
 
 import installs
 import pages
+import revisions
 from engine import ROOT
 from namespace import Skipped, as_owner
 
@@ -44,5 +45,9 @@ def step(name):
         plain = "HOLDFAST_TLS_CERT" not in manifests or re.search(r"value: s3,", manifests)
         release.expose("http" if plain else "https")
         release.verify()
+
+        revisions.await_record(release)
+        release.sh("kubectl apply -k openshift/overlays/ours")
+        assert revisions.bootstrap_is_disabled(release), "applying the overlay again has enabled bootstrap"
 
     return install

@@ -28,6 +28,14 @@ def serve(release: Release) -> None:
     release.verify()
 
 
+def bootstrap_is_disabled(release: Release) -> bool:
+    return release.namespace.get("configmap holdfast-bootstrap").get("data") == {"HOLDFAST_BOOTSTRAP": "never"}
+
+
+def await_record(release: Release) -> None:
+    until("bootstrap is disabled", lambda: bootstrap_is_disabled(release), 120)
+
+
 def added_pods_vote(release: Release) -> None:
     """Waits until both added pods hold copies, so that removing them without a drain would show."""
 
@@ -45,6 +53,26 @@ def corrected_install(release: Release, _options: argparse.Namespace) -> None:
     assert len(release.pods()) == 3, "the installation failed before it had pods"
     release.sh(f"helm upgrade holdfast {CHART} --reuse-values --set image.tag={TAG}")
     serve(release)
+
+
+def slow_install(release: Release, _options: argparse.Namespace) -> None:
+    """Helm gives up before the first quorum, and bootstrap is disabled all the same."""
+    release.sh(f"! {pages.code('helm install holdfast')} --set {CROWDED} --timeout 2s")
+    serve(release)
+    await_record(release)
+    release.sh(f"helm upgrade holdfast {CHART} --reuse-values")
+
+
+def scale_by_hand(release: Release, _options: argparse.Namespace) -> None:
+    """No revision knows of these pods."""
+    with release.load():
+        release.sh("kubectl scale statefulset/holdfast --replicas=5")
+        added_pods_vote(release)
+
+
+def stop_all_pods(release: Release) -> None:
+    release.sh("kubectl scale statefulset/holdfast --replicas=0")
+    until("the pods are gone", lambda: not release.pods(), TIMEOUT)
 
 
 def grow(release: Release, _options: argparse.Namespace) -> None:
@@ -67,13 +95,34 @@ def bare_scale(release: Release, _options: argparse.Namespace) -> None:
     release.verify()
 
 
-def roll_back(release: Release, _options: argparse.Namespace) -> None:
+def rollback_command(release: Release, containing: str = "helm rollback holdfast --timeout") -> str:
     """Since `kubectl scale`, Helm 4 no longer owns the number of replicas, so it needs the manual's flag."""
     flag = "" if release.sh("helm version --short").startswith("v3.") else " --force-conflicts"
+    return pages.code(containing) + flag
 
+
+def roll_back(release: Release, _options: argparse.Namespace) -> None:
     with release.load():
-        release.sh(pages.code("helm rollback holdfast --timeout") + flag)
+        release.sh(rollback_command(release))
         release.healthy(3)
+
+
+def roll_back_after_timeout(release: Release, _options: argparse.Namespace) -> None:
+    """The drain outlasts the first attempt, which removes no pod. The manual's second attempt finishes it."""
+    with release.load():
+        release.sh("! " + pages.adapt(rollback_command(release), {"--timeout 1h": "--timeout 1s"}))
+        assert len(release.pods()) == 5, "the rollback has removed pods before their drain"
+
+        release.sh(pages.adapt(rollback_command(release, "helm rollback holdfast N "), {" N ": " 1 "}))
+        release.healthy(3)
+
+
+def rollback_ends_outage(release: Release, _options: argparse.Namespace) -> None:
+    """The hook before the rollback does not wait for a cluster that cannot respond."""
+    stop_all_pods(release)
+    release.sh(rollback_command(release))
+    release.healthy(3)
+    assert bootstrap_is_disabled(release), "the rollback has enabled bootstrap"
 
 
 def lose_all_volumes(release: Release, _options: argparse.Namespace) -> None:
@@ -93,6 +142,13 @@ def fresh_start(release: Release, _options: argparse.Namespace) -> None:
     installs.start(release)
 
 
+def start_again(release: Release, _options: argparse.Namespace) -> None:
+    """The manual's commands let the empty pods form a new cluster, which is recorded in turn."""
+    release.sh(pages.code("patch configmap holdfast-bootstrap"))
+    release.healthy()
+    await_record(release)
+
+
 def previous_chart(release: Release, _options: argparse.Namespace) -> None:
     archive = subprocess.run(
         ["git", "archive", f"{PREVIOUS_CHART}:{CHART}"], cwd=ROOT, capture_output=True, check=False
@@ -105,11 +161,15 @@ def previous_chart(release: Release, _options: argparse.Namespace) -> None:
 
 
 def upgrade_and_roll_back(release: Release, _options: argparse.Namespace) -> None:
-    """The previous chart stays within reach while the number of pods is the same."""
+    """The previous chart stays within reach while the number of pods is the same, and its pods do not bootstrap."""
     with release.load():
-        for command in (f"helm upgrade holdfast {CHART} --reuse-values", "helm rollback holdfast 1"):
-            release.sh(command)
-            release.healthy()
+        release.sh(f"helm upgrade holdfast {CHART} --reuse-values")
+        release.healthy()
+        await_record(release)
+
+        release.sh("helm rollback holdfast 1")
+        release.healthy()
+    assert bootstrap_is_disabled(release), "the first revision of the previous chart has enabled bootstrap"
 
 
 def upgrade_and_grow(release: Release, _options: argparse.Namespace) -> None:
@@ -149,13 +209,25 @@ def first_sync(release: Release, _options: argparse.Namespace) -> None:
     serve(release)
 
 
-def sync_five(release: Release, _options: argparse.Namespace) -> None:
+def sync_four(release: Release, _options: argparse.Namespace) -> None:
     with release.load():
-        sync(release, 5)
-        added_pods_vote(release)
+        sync(release, 4)
+
+
+def sync_unchanged(release: Release, _options: argparse.Namespace) -> None:
+    """The same commit again drains the pod that `kubectl scale` has added."""
+    with release.load():
+        sync(release, 4)
+        release.healthy(4)
 
 
 def revert(release: Release, _options: argparse.Namespace) -> None:
     with release.load():
         sync(release, 3)
         release.healthy(3)
+
+
+def sync_ends_outage(release: Release, _options: argparse.Namespace) -> None:
+    stop_all_pods(release)
+    sync(release, 3)
+    release.healthy(3)

@@ -229,6 +229,13 @@ spec:
           annotations:
             summary: More than 1% of S3 requests are failing with a 5xx status.
             runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfasterrors
+        - alert: HoldfastMostRequestsFail
+          expr: sum by (namespace, job) (rate(holdfast_s3_requests_total{code=~"5.."}[5m])) / sum by (namespace, job) (rate(holdfast_s3_requests_total[5m])) > 0.5
+          for: 5m
+          labels: { severity: critical }
+          annotations:
+            summary: More than half of the S3 requests are failing with a 5xx status.
+            runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastmostrequestsfail
         - alert: HoldfastDescriptors
           expr: process_open_fds / process_max_fds > 0.8 and on (namespace, job, instance) holdfast_build_info
           for: 5m

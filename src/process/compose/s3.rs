@@ -67,7 +67,7 @@ pub async fn start_gateway(
     };
     let s3 = S3Components { gateway: gateway::start(config, root, parts).await?, router };
 
-    metrics::ldap::register(registry, s3.gateway.ldap.clone());
+    metrics::ldap::register(registry, s3.gateway.ldap.clone(), s3.gateway.keyring.clone());
     let remotes = s3.gateway.remotes.clone();
     registry.register(move |page| metrics::remote::remotes(page, &remotes.request_counts(), &remotes.errors()));
     registry.register(move |page| metrics::cache(page, &cache.as_ref().map(|it| it.counts()).unwrap_or_default()));

@@ -40,7 +40,7 @@ fn exported() -> BTreeMap<String, (String, String)> {
         cache(page, &[])?;
         kms::collect(page, &KmsStatus::default(), 0)?;
         crate::claims::metrics::collect(page, &Default::default())?;
-        ldap::collect(page, &LdapStatus::default())?;
+        ldap::collect(page, &LdapStatus::default(), true)?;
         remote::remotes(page, &[], &[])?;
         remote::migrations(page, &[])?;
         holdfast_gateway::metrics::collect(page, &GatewayMetrics::default())

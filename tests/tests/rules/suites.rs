@@ -74,10 +74,20 @@ fn all_runs_every_suite_despite_a_failure() {
 
 #[test]
 fn all_fails_if_a_suite_is_skipped() {
-    let run = run_table(&TABLE.replace("| false", "| true"), "all", 5);
+    let run = run_table(&TABLE.replace("| false", "| true").replace("echo SKIPPED one case", "true"), "all", 5);
 
     assert_eq!(run.status, Some(3), "{}", run.output);
     assert_eq!(run.results.last().unwrap(), "release passed");
+}
+
+#[test]
+fn all_fails_if_a_suite_leaves_out_a_part() {
+    let table = TABLE.replace("| false", "| true").replace("exit 3", "exit 0");
+    let run = run_table(&table, "all", 5);
+
+    assert_eq!(run.status, Some(3), "{}", run.output);
+    assert!(run.output.contains("Skipped in first: one case"), "{}", run.output);
+    assert_eq!(run_table(&table.replace("echo SKIPPED one case", "true"), "all", 5).status, Some(0));
 }
 
 #[test]
