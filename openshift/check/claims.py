@@ -24,7 +24,7 @@ def workload(check_form):
         must("root-secret-key" not in str(pod) and "encryption" not in str(pod), "give the provisioner no root key and no master key")
         must(pod["serviceAccountName"] == "shop-claims" and "shop-claims" not in str(made["StatefulSet", "shop"]), "give only the provisioner its rights")
         if apis is OPENSHIFT:
-            check_form("claims", yaml.safe_dump_all(one for (kind, _), one in made.items() if kind not in {*OUTSIDE, "Pod"}))
+            check_form("claims", yaml.safe_dump_all(one for (kind, name), one in made.items() if kind not in {*OUTSIDE, "Pod"} or name == "shop-bootstrap"))
     rules = [rule for role in named(made, "ClusterRole").values() for rule in role["rules"]]
     must([rule["verbs"] for rule in rules if "secrets" in rule["resources"]] == [["create"]], "let the provisioner only create Secrets")
     must(not any("*" in str(rule) for rule in rules), "grant nothing by wildcard")
@@ -50,7 +50,8 @@ def choices():
     made = render({"claims": {"enabled": True, "installCrds": False, "namespaces": ["a"], "storageClasses": classes}})
     found = [(name, one["reclaimPolicy"], one["parameters"]) for name, one in named(made, "StorageClass").items()]
     must(found == [("scratch", "Delete", {"maxObjects": "1000000000", "tenantSize": "2Ti", "historyDays": "7", "versioning": "true", "namespaces": "a,b"})], "write parameters as text")
-    must([one["metadata"]["namespace"] for one in named(made, "RoleBinding").values()] == ["a"], "bind its role in the listed namespaces")
+    bindings = [one for name, one in named(made, "RoleBinding").items() if name != "shop-bootstrap"]
+    must([one["metadata"]["namespace"] for one in bindings] == ["a"], "bind its role in the listed namespaces")
     must(list(named(made, "ClusterRoleBinding")) == ["holdfast:default:shop:provisioner"], "create Secrets in no other namespace")
     must(not named(made, "CustomResourceDefinition"), "install no CRD on request")
     spread = render({"claims": {"enabled": True, "storageClasses": [{"name": "spread", "placement": "key"}]}})

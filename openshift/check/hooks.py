@@ -61,21 +61,32 @@ def bootstrap() -> None:
         must(setting(after) == wanted, "keep that until the Deployment can record it")
 
     never = render({"cluster": {"bootstrap": "never"}})
-    must(setting(never) == NEVER and ("Role", "shop-bootstrap") not in never, "obey cluster.bootstrap=never, without a Role")
+    must(
+        setting(never) == NEVER and ("Role", "shop-bootstrap") not in never,
+        "obey cluster.bootstrap=never, without a Role",
+    )
     for values in (RESTORE, RESTORE | {"cluster": {"bootstrap": "never"}}, {"cluster": {"bootstrap": "auto"}}):
         upgraded, applied = upgrade(size | record, values), render(values)
-        must(events(upgraded["ConfigMap", "shop-bootstrap"]) == ["pre-upgrade"], f"forget the cluster in an upgrade to {values}")
+        must(
+            events(upgraded["ConfigMap", "shop-bootstrap"]) == ["pre-upgrade"],
+            f"forget the cluster in an upgrade to {values}",
+        )
         must(setting(render(values, KUBERNETES, {})) == {}, f"keep the record in a rollback to {values}")
         must(setting(applied) == {"HOLDFAST_BOOTSTRAP": "auto"}, f"overwrite the record in a sync of {values}")
         for made in (upgraded, applied):
-            must(not {("Job", "shop-quorum"), ("Deployment", "shop-bootstrap")} & set(made), f"not await the cluster with {values}")
+            must(
+                not {("Job", "shop-quorum"), ("Deployment", "shop-bootstrap")} & set(made),
+                f"not await the cluster with {values}",
+            )
 
     must(
         events(upgrade(size | stuck)["StatefulSet", "shop"]) == ["pre-upgrade"],
         "replace all pods if the cluster has never started",
     )
     must(
-        events(upgrade(size | record | stuck)["StatefulSet", "shop"]) == events(upgrade(size)["StatefulSet", "shop"]) == [""],
+        events(upgrade(size | record | stuck)["StatefulSet", "shop"])
+        == events(upgrade(size)["StatefulSet", "shop"])
+        == [""],
         "otherwise keep the StatefulSet",
     )
 
@@ -91,10 +102,16 @@ def older_image() -> None:
     for made in (installed, synced, upgraded, always):
         must("'args': ['kubernetes'" not in str(made), "run only commands that the image has")
 
-    must([setting(made) for made in (installed, synced, upgraded)] == [{}, {}, NEVER], "disable bootstrap in the first upgrade")
+    must(
+        [setting(made) for made in (installed, synced, upgraded)] == [{}, {}, NEVER],
+        "disable bootstrap in the first upgrade",
+    )
     must(("Job", "shop-pre-upgrade") not in synced, "not block the first sync of an older image")
     for job in (installed["Job", "shop-pre-rollback"], always["Job", "shop-pre-upgrade"]):
-        must(job["spec"]["template"]["spec"]["containers"][0]["args"] == ["cluster", "fit", "3"], "drain with an older image")
+        must(
+            job["spec"]["template"]["spec"]["containers"][0]["args"] == ["cluster", "fit", "3"],
+            "drain with an older image",
+        )
 
 
 def drains() -> None:
@@ -103,13 +120,16 @@ def drains() -> None:
     for job in (render({}, KUBERNETES, {})["Job", "shop-pre-rollback"], synced["Job", "shop-pre-upgrade"]):
         spec = job["spec"]["template"]["spec"]
         command = spec["containers"][0]
-        must(command["args"][:2] == ["kubernetes", "drain"] and "--keep=3" in command["args"], f"drain in {events(job)}")
+        must(
+            command["args"][:2] == ["kubernetes", "drain"] and "--keep=3" in command["args"], f"drain in {events(job)}"
+        )
         must("initContainers" not in spec and variable(command, "HOLDFAST_PEERS"), f"need no sidecar in {events(job)}")
 
         size_file = next(argument for argument in command["args"] if argument.startswith("--size-file="))
         must(
             size_file.endswith("/replicas")
-            and mounted(spec, command, size_file.partition("=")[2]).get("configMap") == {"name": "shop-size", "optional": True},
+            and mounted(spec, command, size_file.partition("=")[2]).get("configMap")
+            == {"name": "shop-size", "optional": True},
             f"pass the recorded size in {events(job)}",
         )
 

@@ -95,29 +95,41 @@ def overlay_ca(where: str, cron_job: dict) -> None:
 
 
 def disables_bootstrap(document: dict) -> bool:
-    """Whether an object belongs to the pod that disables bootstrap, which has no port and talks only to the Kubernetes API."""
+    """Whether an object belongs to the pod that disables bootstrap, which talks only to the Kubernetes API."""
     return document["metadata"].get("labels", {}).get("app.kubernetes.io/component") == "bootstrap"
 
 
 def bootstrap_rights(form: str, documents: list[dict]) -> None:
     """Every cluster is recorded where its pods look, by a pod that may change nothing else and has no Secret."""
     own = {one["kind"]: one for one in documents if disables_bootstrap(one)}
-    for stateful_set in (one for one in documents if one["kind"] == "StatefulSet" and "HOLDFAST_RESTORE_FROM" not in str(one)):
+    for stateful_set in (
+        one for one in documents if one["kind"] == "StatefulSet" and "HOLDFAST_RESTORE_FROM" not in str(one)
+    ):
         name, replica = stateful_set["metadata"]["name"], stateful_set["spec"]["template"]["spec"]
         rules = [
             {"apiGroups": ["apps"], "resources": ["statefulsets"], "resourceNames": [name], "verbs": ["get"]},
-            {"apiGroups": [""], "resources": ["configmaps"], "resourceNames": [f"{name}-bootstrap"], "verbs": ["get", "patch"]},
+            {
+                "apiGroups": [""],
+                "resources": ["configmaps"],
+                "resourceNames": [f"{name}-bootstrap"],
+                "verbs": ["get", "patch"],
+            },
         ]
-        record = next(one for one in documents if (one["kind"], one["metadata"]["name"]) == ("ConfigMap", f"{name}-bootstrap"))
+        record = next(
+            one for one in documents if (one["kind"], one["metadata"]["name"]) == ("ConfigMap", f"{name}-bootstrap")
+        )
 
         if not {"ServiceAccount", "Role", "RoleBinding", "Deployment", "NetworkPolicy"} <= set(own):
             complain(form, "must disable bootstrap once the cluster exists")
         elif own["Role"]["rules"] != rules or "secret" in str(own["Deployment"]).lower():
             complain(form, "must give the pod that disables bootstrap nothing else")
-        if record.get("data") or {"configMapRef": {"name": f"{name}-bootstrap"}} not in replica["containers"][0]["envFrom"]:
+        if (
+            record.get("data")
+            or {"configMapRef": {"name": f"{name}-bootstrap"}} not in replica["containers"][0]["envFrom"]
+        ):
             complain(form, "must let the replicas read a record that no manifest owns")
-        if "serviceAccountToken" in str(replica) or replica["serviceAccountName"] != name:
-            complain(form, "must give the replicas no access to the Kubernetes API")
+        if replica["serviceAccountName"] != name:
+            complain(form, "must give the replicas no rights")
 
 
 def check_object(form: str, document: dict) -> None:

@@ -114,7 +114,7 @@ fn start_gateway() -> Result<Child, CommandError> {
     command.kill_on_drop(true).spawn().map_err(failed)
 }
 
-/// The environment belongs to the gateway, and may name Secrets that the sync has yet to create. So it is not read here.
+/// This ignores the environment, which is the gateway's and may name Secrets that the sync has yet to create.
 fn gateway_client() -> Result<AdminClient, CommandError> {
     let defaults = config::settings(Vec::new(), Vec::new(), &host::read).map_err(usage_error)?;
     let client = ClientConfig::new(&defaults, &host::read).map_err(usage_error)?;
