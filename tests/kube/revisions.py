@@ -57,7 +57,9 @@ def corrected_install(release: Release, _options: argparse.Namespace) -> None:
 
 def slow_install(release: Release, _options: argparse.Namespace) -> None:
     """Helm gives up before the first quorum, and bootstrap is disabled all the same."""
-    release.sh(f"! {pages.code('helm install holdfast')} --set {CROWDED} --timeout 2s")
+    release.sh(
+        f"! {pages.code('helm install holdfast')} --set {CROWDED},settings.bootstrap_wait_seconds=15 --timeout 10s"
+    )
     serve(release)
     await_record(release)
     release.sh(f"helm upgrade holdfast {CHART} --reuse-values")
