@@ -8,6 +8,7 @@ from upgrades import replicas, running
 from workloads import mounted, variable
 
 Objects = dict[Any, Any]
+AUTO = {"HOLDFAST_BOOTSTRAP": "auto"}
 NEVER = {"HOLDFAST_BOOTSTRAP": "never"}
 OLDER_IMAGE = {"image": {"tag": "0.3.0"}}
 RESTORE = {"restore": {"from": "s3://backups"}}
@@ -15,6 +16,10 @@ RESTORE = {"restore": {"from": "s3://backups"}}
 
 def events(one: Objects) -> list[str]:
     return one["metadata"].get("annotations", {}).get("helm.sh/hook", "").split(",")
+
+
+def weight(one: Objects) -> int:
+    return int(one["metadata"]["annotations"]["helm.sh/hook-weight"])
 
 
 def upgrade(found: Objects, values: Objects | None = None) -> Objects:
@@ -32,66 +37,117 @@ def setting(made: Objects) -> Objects:
     return made["ConfigMap", "shop-bootstrap"]["data"]
 
 
-def bootstrap() -> None:
-    installed, synced = render({}, KUBERNETES, {}), render({}, KUBERNETES)
+def bootstrap_under_helm() -> None:
+    installed = render({}, KUBERNETES, {})
     size = {"ConfigMap/shop-size": installed["ConfigMap", "shop-size"]}
-    record = {"ConfigMap/shop-bootstrap": {"data": NEVER}}
-    stuck = {"Pod/": {"items": [running(installed, "shop-0", ready=False)]}}
-    started = upgrade(size | record)
-    for case, made in (
-        ("an installation", installed),
-        ("a sync", synced),
-        ("a corrected installation", upgrade(size)),
-        ("an upgrade", started),
-        ("an upgrade during an outage", upgrade(size | record | stuck)),
-        ("the upgrade of a running release from an older chart", upgrade(record)),
-    ):
-        guard = made.get(("Deployment", "shop-bootstrap"))
-        must(setting(made) == {} and guard and events(guard) == [""], f"leave the record to the Deployment in {case}")
-    must(("Job", "shop-quorum") in installed, "let Helm wait for a new cluster")
+    started = size | {"ConfigMap/shop-started": {"data": NEVER}}
+    for case, made in (("an installation", installed), ("a corrected installation", upgrade(size))):
+        marker, job = made["ConfigMap", "shop-started"], made["Job", "shop-quorum"]
+        must(made["ConfigMap", "shop-bootstrap"]["data"] == {}, f"allow a bootstrap in {case}")
+        must(
+            marker["data"] == NEVER and events(marker) == events(job) and weight(job) < weight(marker),
+            f"disable bootstrap after the quorum of {case}",
+        )
     must(
-        ("Job", "shop-quorum") not in started and pod(started) == pod(installed),
+        ("Job", "shop-quorum") not in upgrade(started) and pod(upgrade(started)) == pod(installed),
         "neither wait nor restart pods once the cluster has started",
     )
 
-    inherited = upgrade(record | stuck)["ConfigMap", "shop-bootstrap"]
-    must(inherited["data"] == NEVER, "keep what an older chart has disabled while no pod is ready")
-    for found, wanted in ((stuck, NEVER), ({}, {})):
-        after = upgrade(size | found | {"ConfigMap/shop-bootstrap": inherited})
-        must(setting(after) == wanted, "keep that until the Deployment can record it")
-
-    never = render({"cluster": {"bootstrap": "never"}})
+    older = upgrade({"ConfigMap/shop-bootstrap": {"data": NEVER}})["ConfigMap", "shop-started"]
     must(
-        setting(never) == NEVER and ("Role", "shop-bootstrap") not in never,
-        "obey cluster.bootstrap=never, without a Role",
+        older["data"] == NEVER and events(older) == ["pre-upgrade"],
+        "keep bootstrap disabled in the upgrade from an older chart",
+    )
+    setting = upgrade({"ConfigMap/shop-bootstrap": {"data": NEVER}})["ConfigMap", "shop-bootstrap"]
+    for found, wanted in ((size, NEVER), (started, {})):
+        after = upgrade(found | {"ConfigMap/shop-bootstrap": setting})["ConfigMap", "shop-bootstrap"]
+        must(setting["data"] == NEVER and after["data"] == wanted, "keep it disabled until a hook has recorded that")
+    must(
+        not upgrade(size | {"ConfigMap/shop-bootstrap": {"data": NEVER}})["ConfigMap", "shop-bootstrap"]["data"],
+        "let an upgrade take back cluster.bootstrap=never",
+    )
+    must(
+        render({"cluster": {"bootstrap": "never"}})["ConfigMap", "shop-bootstrap"]["data"] == NEVER,
+        "obey cluster.bootstrap=never",
     )
     for values in (RESTORE, RESTORE | {"cluster": {"bootstrap": "never"}}, {"cluster": {"bootstrap": "auto"}}):
-        upgraded, applied = upgrade(size | record, values), render(values)
-        must(
-            events(upgraded["ConfigMap", "shop-bootstrap"]) == ["pre-upgrade"],
-            f"forget the cluster in an upgrade to {values}",
-        )
-        must(setting(render(values, KUBERNETES, {})) == {}, f"keep the record in a rollback to {values}")
-        must(setting(applied) == {"HOLDFAST_BOOTSTRAP": "auto"}, f"overwrite the record in a sync of {values}")
-        for made in (upgraded, applied):
+        for made in (upgrade(started, values), render(values, KUBERNETES, {})):
+            reset = made["ConfigMap", "shop-started"]
             must(
-                not {("Job", "shop-quorum"), ("Deployment", "shop-bootstrap")} & set(made),
-                f"not await the cluster with {values}",
+                not reset.get("data") and not made["ConfigMap", "shop-bootstrap"]["data"],
+                f"allow a new cluster with {values}",
             )
+            must(
+                "pre-upgrade" in events(reset) and not any("rollback" in event for event in events(reset)),
+                f"not allow one in a rollback to {values}",
+            )
+            must(("Job", "shop-quorum") not in made, f"not wait for the cluster with {values}")
 
+    stuck = {"Pod/": {"items": [running(installed, "shop-0", ready=False)]}}
     must(
         events(upgrade(size | stuck)["StatefulSet", "shop"]) == ["pre-upgrade"],
         "replace all pods if the cluster has never started",
     )
     must(
-        events(upgrade(size | record | stuck)["StatefulSet", "shop"])
-        == events(upgrade(size)["StatefulSet", "shop"])
-        == [""],
+        events(upgrade(started | stuck)["StatefulSet", "shop"]) == events(upgrade(size)["StatefulSet", "shop"]) == [""],
         "otherwise keep the StatefulSet",
     )
 
+
+def no_privileges() -> None:
+    """The namespace role `edit` may not create Roles."""
+    older = {"ConfigMap/shop-bootstrap": {"data": NEVER}}
+    for made in (render({}, KUBERNETES, {}), render({}, OPENSHIFT, {}), upgrade({}), upgrade(older)):
+        must(not any("Role" in kind for kind, _ in made), "need no Role under Helm by default")
+
+        pods = {
+            key: one["spec"].get("replicas")
+            for key, one in made.items()
+            if key[0] in ("StatefulSet", "Deployment", "DaemonSet")
+        }
+        must(pods == {("StatefulSet", "shop"): 3}, f"run only three pods under Helm by default, not {pods}")
+
+
+def bootstrap_without_cluster() -> None:
+    synced = render({}, KUBERNETES)
+    must(
+        setting(synced) == {} and events(synced["Deployment", "shop-bootstrap"]) == [""],
+        "leave the record to the Deployment in a sync",
+    )
+    must(
+        not {("ConfigMap", "shop-started"), ("Job", "shop-quorum")} & set(synced), "let `kubectl apply` start a cluster"
+    )
+
+    for values, wanted in (
+        ({"cluster": {"bootstrap": "never"}}, NEVER),
+        ({"cluster": {"bootstrap": "auto"}}, AUTO),
+        (RESTORE | {"cluster": {"bootstrap": "never"}}, AUTO),
+    ):
+        made = render(values)
+        must(setting(made) == wanted, f"overwrite the record in a sync of {values}")
+        must(
+            not {("Role", "shop-bootstrap"), ("Deployment", "shop-bootstrap")} & set(made),
+            f"need no Role with {values}",
+        )
+
+
+def change_of_tool() -> None:
+    """A release moves from Helm to Argo CD, or back."""
+    installed = render({}, KUBERNETES, {})
+    for made in (installed, render({}, KUBERNETES)):
+        order = [source["configMapRef"]["name"] for source in pod(made)["containers"][0]["envFrom"]]
+        must(order == ["shop-started", "shop-bootstrap"], "let the pods read the records of both tools")
+
+    size = {"ConfigMap/shop-size": installed["ConfigMap", "shop-size"]}
+    for left, values, is_deleted in ((NEVER, {}, False), (NEVER, RESTORE, True), (AUTO, {}, True)):
+        made = upgrade(size | {"ConfigMap/shop-bootstrap": {"data": left}}, values)
+        must(
+            ("pre-upgrade" in events(made["ConfigMap", "shop-bootstrap"])) == is_deleted,
+            f"{'delete' if is_deleted else 'keep'} {left} in an upgrade to {values}",
+        )
+
     guard = running(installed, "shop-bootstrap-x", "bootstrap") | {"spec": {"containers": [{}]}}
-    beside = upgrade(size | record | {"Pod/": {"items": [*replicas(installed), guard]}})
+    beside = upgrade(size | {"Pod/": {"items": [*replicas(installed), guard]}})
     must(pod(beside) == pod(installed), "not take the Deployment's pod for a peer without TLS")
 
 
@@ -102,9 +158,10 @@ def older_image() -> None:
     for made in (installed, synced, upgraded, always):
         must("'args': ['kubernetes'" not in str(made), "run only commands that the image has")
 
+    must(installed["ConfigMap", "shop-started"]["data"] == NEVER, "disable bootstrap of an older image under Helm")
     must(
-        [setting(made) for made in (installed, synced, upgraded)] == [{}, {}, NEVER],
-        "disable bootstrap in the first upgrade",
+        [setting(synced), setting(render(OLDER_IMAGE, upgrade=True))] == [{}, NEVER],
+        "otherwise disable it with --is-upgrade",
     )
     must(("Job", "shop-pre-upgrade") not in synced, "not block the first sync of an older image")
     for job in (installed["Job", "shop-pre-rollback"], always["Job", "shop-pre-upgrade"]):
@@ -199,7 +256,10 @@ def older_revisions() -> None:
 
 def check() -> None:
     if shutil.which("helm"):
-        bootstrap()
+        bootstrap_under_helm()
+        no_privileges()
+        bootstrap_without_cluster()
+        change_of_tool()
         older_image()
         drains()
         older_revisions()

@@ -13,12 +13,12 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 
 
 def made(documents):
-    """Names of objects and of pods, and of the Secrets that pods ask for."""
+    """Names of objects and of pods, and of the Secrets and ConfigMaps that pods ask for."""
     names = {document["metadata"]["name"] for document in documents}
     for document in documents:
         if document["kind"] == "StatefulSet":
             names |= {f"{document['metadata']['name']}-{at}" for at in range(document["spec"]["replicas"])}
-    asked = re.findall(r"(?:secretName|(?:secretKeyRef|secret)': {'name)': '([^']+)'", str(documents))
+    asked = re.findall(r"(?:secretName|(?:secretKeyRef|configMapRef|secret)': {'name)': '([^']+)'", str(documents))
     return names | set(asked)
 
 

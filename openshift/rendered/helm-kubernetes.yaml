@@ -549,6 +549,7 @@ spec:
           imagePullPolicy: IfNotPresent
           args: [replica]
           envFrom:
+            - configMapRef: {name: holdfast-started, optional: true}
             - configMapRef: {name: holdfast-bootstrap}
           env:
             - name: POD_NAME

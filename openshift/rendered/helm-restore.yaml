@@ -234,6 +234,7 @@ spec:
           imagePullPolicy: IfNotPresent
           args: [server]
           envFrom:
+            - configMapRef: {name: holdfast-started, optional: true}
             - configMapRef: {name: holdfast-bootstrap}
           env:
             - name: POD_NAME

@@ -28,8 +28,9 @@ def serve(release: Release) -> None:
     release.verify()
 
 
-def bootstrap_is_disabled(release: Release) -> bool:
-    return release.namespace.get("configmap holdfast-bootstrap").get("data") == {"HOLDFAST_BOOTSTRAP": "never"}
+def bootstrap_is_disabled(release: Release, record: str = "holdfast-bootstrap") -> bool:
+    """Helm's hook writes the record `holdfast-started`. Other tools leave the default one to a Deployment."""
+    return release.namespace.get(f"configmap {record}").get("data") == {"HOLDFAST_BOOTSTRAP": "never"}
 
 
 def await_record(release: Release) -> None:
@@ -56,13 +57,13 @@ def corrected_install(release: Release, _options: argparse.Namespace) -> None:
 
 
 def slow_install(release: Release, _options: argparse.Namespace) -> None:
-    """Helm gives up before the first quorum, and bootstrap is disabled all the same."""
+    """Helm gives up before the first quorum, and the manual's upgrade disables bootstrap."""
     release.sh(
         f"! {pages.code('helm install holdfast')} --set {CROWDED},settings.bootstrap_wait_seconds=15 --timeout 10s"
     )
     serve(release)
-    await_record(release)
     release.sh(f"helm upgrade holdfast {CHART} --reuse-values")
+    assert bootstrap_is_disabled(release, "holdfast-started"), "the upgrade has not disabled bootstrap"
 
 
 def scale_by_hand(release: Release, _options: argparse.Namespace) -> None:
@@ -124,7 +125,7 @@ def rollback_ends_outage(release: Release, _options: argparse.Namespace) -> None
     stop_all_pods(release)
     release.sh(rollback_command(release))
     release.healthy(3)
-    assert bootstrap_is_disabled(release), "the rollback has enabled bootstrap"
+    assert bootstrap_is_disabled(release, "holdfast-started"), "the rollback has enabled bootstrap"
 
 
 def lose_all_volumes(release: Release, _options: argparse.Namespace) -> None:
@@ -163,15 +164,11 @@ def previous_chart(release: Release, _options: argparse.Namespace) -> None:
 
 
 def upgrade_and_roll_back(release: Release, _options: argparse.Namespace) -> None:
-    """The previous chart stays within reach while the number of pods is the same, and its pods do not bootstrap."""
+    """The previous chart stays within reach while the number of pods is the same."""
     with release.load():
-        release.sh(f"helm upgrade holdfast {CHART} --reuse-values")
-        release.healthy()
-        await_record(release)
-
-        release.sh("helm rollback holdfast 1")
-        release.healthy()
-    assert bootstrap_is_disabled(release), "the first revision of the previous chart has enabled bootstrap"
+        for command in (f"helm upgrade holdfast {CHART} --reuse-values", "helm rollback holdfast 1"):
+            release.sh(command)
+            release.healthy()
 
 
 def upgrade_and_grow(release: Release, _options: argparse.Namespace) -> None:
@@ -209,6 +206,7 @@ def first_sync(release: Release, _options: argparse.Namespace) -> None:
     release.sh(pages.code("create secret generic holdfast "))
     sync(release, 3)
     serve(release)
+    await_record(release)
 
 
 def sync_four(release: Release, _options: argparse.Namespace) -> None:

@@ -84,7 +84,7 @@ cluster:
   replaceAfter: ""
   # Whether pods with empty volumes may bootstrap a new cluster. Empty means until the release has had a cluster. `auto`
   # allows it again, as `restore.from` does, and Helm then does not wait for the cluster. `never` forbids it from the start.
-  # Only the empty value needs a Role.
+  # Under Argo CD and `helm template`, the empty value adds a small Deployment with a Role.
   bootstrap: ""
 
 log:
@@ -134,7 +134,7 @@ claims:
   # Create the two CRDs if they are missing. They are never deleted. `helm template` cannot see whether they exist.
   installCrds: true
   # The ports of the Kubernetes API server, to which NetworkPolicies allow egress. They apply without `enabled` too, to the
-  # pod that disables bootstrap.
+  # pod that disables bootstrap under Argo CD and `helm template`.
   apiPorts: [443, 6443, 8443]
 
 # Replicas learn their zone automatically from Kubernetes 1.35 on. These values are for older versions. A replica on an

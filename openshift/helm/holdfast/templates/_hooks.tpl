@@ -1,3 +1,25 @@
+{{/* A ConfigMap `name` with the `value` of HOLDFAST_BOOTSTRAP, if any. With `events`, it is a hook that stays. */}}
+{{- define "holdfast.bootstrapSetting" }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ .name }}
+  labels:
+    {{- include "holdfast.labels" .root | nindent 4 }}
+    app.kubernetes.io/component: replica
+  {{- with .events }}
+  annotations:
+    helm.sh/hook: {{ . }}
+    helm.sh/hook-weight: "-1"
+    helm.sh/hook-delete-policy: before-hook-creation
+  {{- end }}
+  {{- if .inherited }}
+  annotations: {holdfast.io/inherited: "true"}
+  {{- end }}
+data: {{ if .value }}{HOLDFAST_BOOTSTRAP: {{ .value }}}{{ else }}{}{{ end }}
+{{- end }}
+
 {{/* Deletes an object at the `events`, with Helm's own rights: Helm replaces it with this hook, and then deletes the hook. */}}
 {{- define "holdfast.deletion" }}
 ---

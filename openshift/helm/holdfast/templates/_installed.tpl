@@ -70,7 +70,7 @@ an earlier one; and `unsafeRevisions`, Helm's Secrets of the earlier ones that h
 {{- $_ := set $installed "unsafeRevisions" $unsafe }}
 {{- end }}
 
-{{/* Adds whether a replica pod is `ready`, and `stuck`: whether there are some and none is, as with a wrong image or setting. */}}
+{{/* Adds `stuck`: whether there are replica pods and none is ready, as with a wrong image or setting. */}}
 {{- define "holdfast.findStuck" -}}
 {{- $installed := .Values.resolved.installed }}
 {{- $found := false }}
@@ -81,7 +81,6 @@ an earlier one; and `unsafeRevisions`, Helm's Secrets of the earlier ones that h
 {{- range .status.conditions }}{{ if and (eq .type "Ready") (eq .status "True") }}{{ $ready = true }}{{ end }}{{ end }}
 {{- end }}
 {{- end }}
-{{- $_ := set $installed "ready" $ready }}
 {{- $_ := set $installed "stuck" (and $found (not $ready)) }}
 {{- end }}
 

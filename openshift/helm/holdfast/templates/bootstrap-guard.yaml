@@ -1,9 +1,9 @@
 {{- include "holdfast.resolve" . }}
 {{- /*
-Disables bootstrap once a replica is ready (see bootstrap.yaml). It is not a hook, so it works after a timeout and under
-`kubectl apply`. It is not a Job, which a corrected value could not change. Its pod gets no Secret.
+Disables bootstrap once a replica is ready, in a rendering without the cluster (see bootstrap.yaml). It is not a hook,
+which `kubectl apply` would create at once. It is not a Job, which a corrected value could not change. Its pod gets no Secret.
 */}}
-{{- if not (or (include "holdfast.bootstrapMode" .) .Values.resolved.olderImage) }}
+{{- if not (or .Values.resolved.connected (include "holdfast.bootstrapMode" .) .Values.resolved.olderImage) }}
 {{- $name := printf "%s-bootstrap" .Release.Name }}
 {{- $labels := printf "%s\napp.kubernetes.io/component: bootstrap" (include "holdfast.labels" .) }}
 apiVersion: v1

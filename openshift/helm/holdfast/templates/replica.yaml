@@ -43,6 +43,7 @@ spec:
           workingDir: /etc/holdfast/zone
           {{- end }}
           envFrom:
+            - configMapRef: {name: {{ .Release.Name }}-started, optional: true}
             - configMapRef: {name: {{ .Release.Name }}-bootstrap}
             {{- with .Values.extraEnvFrom }}
             {{- toYaml . | nindent 12 }}
