@@ -1,13 +1,16 @@
-"""The hooks that disable bootstrap and drain pods, under Helm and in Argo CD's order."""
+"""The record that disables bootstrap, and the hooks that drain pods, under Helm and in Argo CD's order."""
 
 import shutil
 from typing import Any
 
 from chart import KUBERNETES, OPENSHIFT, must, pod, render
 from upgrades import replicas, running
+from workloads import mounted, variable
 
 Objects = dict[Any, Any]
+AUTO = {"HOLDFAST_BOOTSTRAP": "auto"}
 NEVER = {"HOLDFAST_BOOTSTRAP": "never"}
+OLDER_IMAGE = {"image": {"tag": "0.3.0"}}
 RESTORE = {"restore": {"from": "s3://backups"}}
 
 
@@ -30,11 +33,15 @@ def upgrade(found: Objects, values: Objects | None = None) -> Objects:
     return render(values, KUBERNETES, release | found, upgrade=True)
 
 
-def bootstrap() -> None:
-    installed, synced = render({}, KUBERNETES, {}), render({}, KUBERNETES)
+def setting(made: Objects) -> Objects:
+    return made["ConfigMap", "shop-bootstrap"]["data"]
+
+
+def bootstrap_under_helm() -> None:
+    installed = render({}, KUBERNETES, {})
     size = {"ConfigMap/shop-size": installed["ConfigMap", "shop-size"]}
     started = size | {"ConfigMap/shop-started": {"data": NEVER}}
-    for case, made in (("an installation", installed), ("a sync", synced), ("a corrected installation", upgrade(size))):
+    for case, made in (("an installation", installed), ("a corrected installation", upgrade(size))):
         marker, job = made["ConfigMap", "shop-started"], made["Job", "shop-quorum"]
         must(made["ConfigMap", "shop-bootstrap"]["data"] == {}, f"allow a bootstrap in {case}")
         must(
@@ -64,7 +71,7 @@ def bootstrap() -> None:
         "obey cluster.bootstrap=never",
     )
     for values in (RESTORE, RESTORE | {"cluster": {"bootstrap": "never"}}, {"cluster": {"bootstrap": "auto"}}):
-        for made in (upgrade(started, values), render(values)):
+        for made in (upgrade(started, values), render(values, KUBERNETES, {})):
             reset = made["ConfigMap", "shop-started"]
             must(
                 not reset.get("data") and not made["ConfigMap", "shop-bootstrap"]["data"],
@@ -76,11 +83,6 @@ def bootstrap() -> None:
             )
             must(("Job", "shop-quorum") not in made, f"not wait for the cluster with {values}")
 
-    order = [source["configMapRef"]["name"] for source in pod(synced)["containers"][0]["envFrom"]]
-    must(
-        order == ["shop-started", "shop-no-hooks", "shop-bootstrap"],
-        "let `kubectl apply` start a cluster, unless the values forbid it",
-    )
     stuck = {"Pod/": {"items": [running(installed, "shop-0", ready=False)]}}
     must(
         events(upgrade(size | stuck)["StatefulSet", "shop"]) == ["pre-upgrade"],
@@ -92,21 +94,105 @@ def bootstrap() -> None:
     )
 
 
-def drains() -> None:
-    def key(job: Objects) -> str:
-        return job["spec"]["template"]["spec"]["containers"][0]["env"][0]["valueFrom"]["configMapKeyRef"]["key"]
+def no_privileges() -> None:
+    """The namespace role `edit` may not create Roles."""
+    older = {"ConfigMap/shop-bootstrap": {"data": NEVER}}
+    for made in (render({}, KUBERNETES, {}), render({}, OPENSHIFT, {}), upgrade({}), upgrade(older)):
+        must(not any("Role" in kind for kind, _ in made), "need no Role under Helm by default")
 
-    sizes = {count: render({"replicas": {"count": count}})["ConfigMap", "shop-size"]["data"] for count in (2, 3, 4)}
-    synced = render({"extraEnvFrom": [{"secretRef": {"name": "ours"}}]}, OPENSHIFT)
-    for job in (render({}, KUBERNETES, {})["Job", "shop-pre-rollback"], synced["Job", "shop-pre-upgrade"]):
+        pods = {
+            key: one["spec"].get("replicas")
+            for key, one in made.items()
+            if key[0] in ("StatefulSet", "Deployment", "DaemonSet")
+        }
+        must(pods == {("StatefulSet", "shop"): 3}, f"run only three pods under Helm by default, not {pods}")
+
+
+def bootstrap_without_cluster() -> None:
+    synced = render({}, KUBERNETES)
+    must(
+        setting(synced) == {} and events(synced["Deployment", "shop-bootstrap"]) == [""],
+        "leave the record to the Deployment in a sync",
+    )
+    must(
+        not {("ConfigMap", "shop-started"), ("Job", "shop-quorum")} & set(synced), "let `kubectl apply` start a cluster"
+    )
+
+    for values, wanted in (
+        ({"cluster": {"bootstrap": "never"}}, NEVER),
+        ({"cluster": {"bootstrap": "auto"}}, AUTO),
+        (RESTORE | {"cluster": {"bootstrap": "never"}}, AUTO),
+    ):
+        made = render(values)
+        must(setting(made) == wanted, f"overwrite the record in a sync of {values}")
         must(
-            [key(job) in size for size in sizes.values()] == [False, False, True],
-            f"drain in {events(job)} exactly if the release is larger",
+            not {("Role", "shop-bootstrap"), ("Deployment", "shop-bootstrap")} & set(made),
+            f"need no Role with {values}",
+        )
+
+
+def change_of_tool() -> None:
+    """A release moves from Helm to Argo CD, or back."""
+    installed = render({}, KUBERNETES, {})
+    for made in (installed, render({}, KUBERNETES)):
+        order = [source["configMapRef"]["name"] for source in pod(made)["containers"][0]["envFrom"]]
+        must(order == ["shop-started", "shop-bootstrap"], "let the pods read the records of both tools")
+
+    size = {"ConfigMap/shop-size": installed["ConfigMap", "shop-size"]}
+    for left, values, is_deleted in ((NEVER, {}, False), (NEVER, RESTORE, True), (AUTO, {}, True)):
+        made = upgrade(size | {"ConfigMap/shop-bootstrap": {"data": left}}, values)
+        must(
+            ("pre-upgrade" in events(made["ConfigMap", "shop-bootstrap"])) == is_deleted,
+            f"{'delete' if is_deleted else 'keep'} {left} in an upgrade to {values}",
+        )
+
+    guard = running(installed, "shop-bootstrap-x", "bootstrap") | {"spec": {"containers": [{}]}}
+    beside = upgrade(size | {"Pod/": {"items": [*replicas(installed), guard]}})
+    must(pod(beside) == pod(installed), "not take the Deployment's pod for a peer without TLS")
+
+
+def older_image() -> None:
+    """It lacks `holdfast kubernetes`."""
+    installed, synced, upgraded = render(OLDER_IMAGE, KUBERNETES, {}), render(OLDER_IMAGE), upgrade({}, OLDER_IMAGE)
+    always = render(OLDER_IMAGE | {"replicas": {"fit": "always"}})
+    for made in (installed, synced, upgraded, always):
+        must("'args': ['kubernetes'" not in str(made), "run only commands that the image has")
+
+    must(installed["ConfigMap", "shop-started"]["data"] == NEVER, "disable bootstrap of an older image under Helm")
+    must(
+        [setting(synced), setting(render(OLDER_IMAGE, upgrade=True))] == [{}, NEVER],
+        "otherwise disable it with --is-upgrade",
+    )
+    must(("Job", "shop-pre-upgrade") not in synced, "not block the first sync of an older image")
+    for job in (installed["Job", "shop-pre-rollback"], always["Job", "shop-pre-upgrade"]):
+        must(
+            job["spec"]["template"]["spec"]["containers"][0]["args"] == ["cluster", "fit", "3"],
+            "drain with an older image",
+        )
+
+
+def drains() -> None:
+    synced = render({"extraEnvFrom": [{"secretRef": {"name": "ours"}}]}, OPENSHIFT)
+    must(synced["ConfigMap", "shop-size"]["data"]["replicas"] == "3", "record its size")
+    for job in (render({}, KUBERNETES, {})["Job", "shop-pre-rollback"], synced["Job", "shop-pre-upgrade"]):
+        spec = job["spec"]["template"]["spec"]
+        command = spec["containers"][0]
+        must(
+            command["args"][:2] == ["kubernetes", "drain"] and "--keep=3" in command["args"], f"drain in {events(job)}"
+        )
+        must("initContainers" not in spec and variable(command, "HOLDFAST_PEERS"), f"need no sidecar in {events(job)}")
+
+        size_file = next(argument for argument in command["args"] if argument.startswith("--size-file="))
+        must(
+            size_file.endswith("/replicas")
+            and mounted(spec, command, size_file.partition("=")[2]).get("configMap")
+            == {"name": "shop-size", "optional": True},
+            f"pass the recorded size in {events(job)}",
         )
 
     spec = synced["Job", "shop-pre-upgrade"]["spec"]["template"]["spec"]
     needed = [volume.get("secret") or volume["configMap"] for volume in spec["volumes"]] + [
-        spec["initContainers"][0]["envFrom"][0]["secretRef"]
+        spec["containers"][0]["envFrom"][0]["secretRef"]
     ]
     must(
         "serviceAccountName" not in spec and all(source.get("optional") for source in needed),
@@ -170,6 +256,10 @@ def older_revisions() -> None:
 
 def check() -> None:
     if shutil.which("helm"):
-        bootstrap()
+        bootstrap_under_helm()
+        no_privileges()
+        bootstrap_without_cluster()
+        change_of_tool()
+        older_image()
         drains()
         older_revisions()

@@ -1,47 +1,52 @@
 {{- include "holdfast.resolve" . }}
 {{- /*
-Empty pods may bootstrap a cluster only until the release has had one. A hook Job waits for a quorum, and the next hook
-records that in the ConfigMap RELEASE-started, which a pod reads whenever it starts. No revision owns that ConfigMap, so
-no rollback takes it back. `auto` is the default and is left unset, because older images refuse unknown variables.
+Empty pods may bootstrap a cluster only until the release has had one. Whenever a pod starts, it reads two ConfigMaps,
+of which the second wins. Each can hold a record that no revision owns, so that no rollback or sync takes it back.
+
+- RELEASE-started is Helm's record. A hook Job waits for a quorum, and the next hook creates it. That needs no Role.
+- RELEASE-bootstrap has the value of `cluster.bootstrap`. A rendering without the cluster cannot rely on hooks, so the
+  Deployment in bootstrap-guard.yaml adds its record here.
 */}}
 {{- $name := .Release.Name }}
 {{- $namespace := .Release.Namespace }}
-{{- $connected := .Values.resolved.connected }}
+{{- $mode := include "holdfast.bootstrapMode" . }}
+{{- $setting := dict "root" . "name" (printf "%s-bootstrap" $name) }}
+
+{{- if not .Values.resolved.connected }}
+{{- /* `auto` overrides both records. An older image cannot run the Deployment, and may refuse the variable. */}}
+{{- $value := $mode }}
+{{- if .Values.resolved.olderImage }}
+{{- $value = ternary "never" "" (or (eq $mode "never") (and (not $mode) .Release.IsUpgrade)) }}
+{{- end }}
+{{- include "holdfast.bootstrapSetting" (merge (dict "value" $value) $setting) }}
+
+{{- else }}
 {{- $installed := .Values.resolved.installed }}
-{{- $mode := ternary (.Values.cluster.bootstrap | default "") "auto" (empty (.Values.restore).from) }}
 {{- $started := dict "root" . "name" (printf "%s-started" $name) }}
 {{- /* The upgrade of a parent chart may enable this one again, after its pods and PVCs were deleted. */}}
 {{- $claim := printf "%s-%s-0" (include "holdfast.claims" . | fromYamlArray | first).name $name }}
 {{- $anew := and .Release.IsUpgrade (not .Chart.IsRoot) (not $installed.spec) (not (lookup "v1" "PersistentVolumeClaim" $namespace $claim)) }}
 {{- $recorded := and .Release.IsUpgrade (not $anew) (lookup "v1" "ConfigMap" $namespace $started.name) }}
 {{- /* What an older chart has disabled stays so until a hook has recorded it, which `--no-hooks` prevents. */}}
-{{- $before := lookup "v1" "ConfigMap" $namespace (printf "%s-bootstrap" $name) }}
+{{- $before := lookup "v1" "ConfigMap" $namespace $setting.name }}
+{{- $valueBefore := dig "data" "HOLDFAST_BOOTSTRAP" "" $before }}
 {{- $ofOlderChart := or $installed.olderChart (dig "metadata" "annotations" "holdfast.io/inherited" "" $before) }}
-{{- $inherited := and (not $mode) (not $recorded) $ofOlderChart (eq (dig "data" "HOLDFAST_BOOTSTRAP" "" $before) "never") }}
+{{- $inherited := and (not $mode) (not $recorded) $ofOlderChart (eq $valueBefore "never") }}
 {{- $value := ternary "never" "" (or (eq $mode "never") (not (empty $inherited))) }}
-{{- include "holdfast.bootstrapSetting" (dict "root" . "name" (printf "%s-bootstrap" $name) "value" $value "inherited" $inherited) }}
+{{- include "holdfast.bootstrapSetting" (merge (dict "value" $value "inherited" $inherited) $setting) }}
 
-{{- if $connected }}
 {{- /* A new release, or one that asks for a new cluster, forgets the earlier cluster. */}}
 {{- $events := ternary "pre-install,pre-upgrade,post-delete" "pre-install,post-delete" (or (eq $mode "auto") $anew) }}
 {{- include "holdfast.deletion" (dict "apiVersion" "v1" "kind" "ConfigMap" "name" $started.name "events" $events) }}
-{{- else if eq $mode "auto" }}
-{{- include "holdfast.bootstrapSetting" (merge (dict "events" "pre-install,pre-upgrade") $started) }}
-{{- end }}
 
-{{- if not (or $mode $recorded) }}
-{{- /*
-`helm template | kubectl apply` creates all hooks at once, and RELEASE-started would prevent the first bootstrap. This
-ConfigMap overrides it. Argo CD never creates it, because it has no rollback hooks.
-*/}}
-{{- if not $connected }}
-{{- $value := ternary "never" "auto" .Release.IsUpgrade }}
-{{- include "holdfast.bootstrapSetting" (dict "root" . "name" (printf "%s-no-hooks" $name) "value" $value "events" "pre-rollback") }}
+{{- /* Helm keeps a value that another tool has left. If that contradicts this revision, it creates the ConfigMap again. */}}
+{{- if eq $valueBefore (ternary "never" "auto" (eq $mode "auto")) }}
+{{- include "holdfast.deletion" (dict "apiVersion" "v1" "kind" "ConfigMap" "name" $setting.name "events" "pre-install,pre-upgrade") }}
 {{- end }}
 
 {{- if $inherited }}
 {{- include "holdfast.bootstrapSetting" (merge (dict "value" "never" "events" "pre-upgrade") $started) }}
-{{- else }}
+{{- else if not (or $mode $recorded) }}
 {{- $events := "post-install,post-upgrade,post-rollback" }}
 {{- include "holdfast.bootstrapSetting" (merge (dict "value" "never" "events" $events) $started) }}
 {{- include "holdfast.hookJob" (dict "root" . "name" "quorum" "component" "quorum" "events" $events "weight" -2 "args" (list "bucket" "list")) }}

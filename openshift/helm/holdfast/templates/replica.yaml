@@ -44,7 +44,6 @@ spec:
           {{- end }}
           envFrom:
             - configMapRef: {name: {{ .Release.Name }}-started, optional: true}
-            - configMapRef: {name: {{ .Release.Name }}-no-hooks, optional: true}
             - configMapRef: {name: {{ .Release.Name }}-bootstrap}
             {{- with .Values.extraEnvFrom }}
             {{- toYaml . | nindent 12 }}
