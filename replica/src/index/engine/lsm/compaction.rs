@@ -13,7 +13,7 @@ use std::thread::{Builder, JoinHandle};
 use std::time::{Duration, Instant};
 
 use lsm_tree::compaction::Leveled;
-use lsm_tree::{AbstractTree, AnyTree, SequenceNumberCounter};
+use lsm_tree::{AbstractTree, AnyTree};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::LsmShared;
@@ -89,10 +89,10 @@ struct CompactorState {
 struct CompactorStopped(String);
 
 impl Compactor {
-    pub fn start(shared: Arc<LsmShared>, commits: SequenceNumberCounter) -> io::Result<Self> {
+    pub fn start(shared: Arc<LsmShared>) -> io::Result<Self> {
         let state =
             Mutex::new(CompactorState { unmerged: true, flushed: Some(Instant::now()), ..CompactorState::default() });
-        let litter = ObsoleteFiles::of(&shared.tree, commits)?;
+        let litter = ObsoleteFiles::of(&shared.tree)?;
         let common = Arc::new(CompactorShared { shared, litter, state, changed: Condvar::new() });
         let flushing = common.clone();
         let merging = common.clone();
@@ -277,11 +277,11 @@ impl CompactorShared {
         let (tree, watermark) = (&self.shared.tree, self.shared.watermark());
         let before = tree.current_version().id();
         let usual = Leveled::default().with_l0_threshold(MERGED_AT).with_table_target_size(table_bytes(tree));
-        tree.compact(Arc::new(usual), watermark)?;
+        self.shared.commits.run(tree, || tree.compact(Arc::new(usual), watermark))?;
         if tree.current_version().id() == before && tree.l0_run_count() >= MERGED_AT.into() {
             // The library does nothing if the fullest level has no table that fits into fifty of the next level, which
             // happens with the larger tables of an earlier release. Writers would stall forever.
-            tree.compact(Arc::new(Leveled::default()), watermark)?;
+            self.shared.commits.run(tree, || tree.compact(Arc::new(Leveled::default()), watermark))?;
         }
         Ok(())
     }

@@ -44,7 +44,8 @@ pub fn flush_sealed(shared: &LsmShared, pause: Option<&dyn Fn() -> bool>) -> lsm
     let Some((tables, value_files)) = tree.flush_to_tables(paced)? else { return Ok(0) };
 
     let ids: Vec<_> = buffers.iter().map(|buffer| buffer.id()).collect();
-    tree.register_tables(&tables, value_files.as_deref(), None, &ids, shared.watermark())?;
+    let register = || tree.register_tables(&tables, value_files.as_deref(), None, &ids, shared.watermark());
+    shared.commits.run(tree, register)?;
     shared.sealed.lock().drain(..buffers.len());
 
     let bytes = buffers.iter().map(|buffer| buffer.size()).sum();

@@ -11,6 +11,7 @@
 
 #![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "the engine opens its files itself")]
 
+mod commit;
 mod compaction;
 mod flush;
 mod gaps;
@@ -38,6 +39,7 @@ use lsm_tree::{
 };
 use parking_lot::Mutex;
 
+use self::commit::CommitLock;
 use self::compaction::{Compactor, WriteStall};
 use self::gaps::Gaps;
 use self::pins::{Pin, ViewPins};
@@ -93,6 +95,7 @@ struct LsmShared {
     writer: Mutex<()>,
     /// The buffers that await their flush, oldest first.
     sealed: Mutex<Vec<Arc<Memtable>>>,
+    commits: CommitLock,
     retired: Retired,
     pins: Arc<ViewPins>,
     gaps: Gaps,
@@ -152,12 +155,11 @@ impl Lsm {
         stored::check(&directory.join("tree"))?;
         let cache = Arc::new(Cache::with_capacity_bytes(options.cache_bytes));
         let numbers = SequenceNumberCounter::default();
-        let commits = SequenceNumberCounter::default();
         // Separated values are object bodies, most of which do not compress. The first levels are soon compacted again.
         let separation =
             KvSeparationOptions::default().separation_threshold(SEPARATE_FROM).compression(CompressionType::None);
         let pace = Arc::new(MergeThrottle::default());
-        let tree = Config::new(directory.join("tree"), numbers.clone(), commits.clone())
+        let tree = Config::new(directory.join("tree"), numbers.clone(), SequenceNumberCounter::default())
             .use_cache(cache.clone())
             .data_block_compression_policy(CompressionPolicy::new([
                 CompressionType::None,
@@ -185,13 +187,14 @@ impl Lsm {
             buffered: AtomicU64::new(0),
             writer: Mutex::default(),
             sealed: Mutex::default(),
+            commits: CommitLock::default(),
             retired: Retired::default(),
             pins: Arc::new(ViewPins::default()),
             closing: AtomicBool::new(false),
             reclaiming: AtomicBool::new(false),
         });
         pace.follow(&shared);
-        let upkeep = Compactor::start(shared.clone(), commits)?;
+        let upkeep = Compactor::start(shared.clone())?;
         Ok(Self {
             shared,
             upkeep,

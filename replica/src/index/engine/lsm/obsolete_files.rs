@@ -10,7 +10,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use lsm_tree::file::{BLOBS_FOLDER, TABLES_FOLDER};
-use lsm_tree::{AbstractTree, AnyTree, SequenceNumberCounter};
+use lsm_tree::{AbstractTree, AnyTree};
 use parking_lot::{Mutex, RwLock};
 
 use super::stored;
@@ -24,16 +24,14 @@ pub struct ObsoleteFiles {
     known: Mutex<HashSet<PathBuf>>,
     /// Read-locked while files are being created, and write-locked while orphaned files are being removed.
     at_work: RwLock<()>,
-    /// The library's counter, which advances with each version while the versions are locked.
-    commits: SequenceNumberCounter,
 }
 
 impl ObsoleteFiles {
     /// Starts tracking a tree that was just opened, and therefore has no orphaned files.
-    pub fn of(tree: &AnyTree, commits: SequenceNumberCounter) -> io::Result<Self> {
+    pub fn of(tree: &AnyTree) -> io::Result<Self> {
         let folder = tree.tree_config().path.clone();
         let known = Mutex::new(existing(&folder)?.collect());
-        Ok(Self { folder, known, at_work: RwLock::default(), commits })
+        Ok(Self { folder, known, at_work: RwLock::default() })
     }
 
     /// Runs `work`, which creates files and adds them to the tree's next version. Returns `None`, after removing those
@@ -48,12 +46,7 @@ impl ObsoleteFiles {
             let done = work();
             match &done {
                 Ok(_) => self.note(tree)?,
-                Err(error) => {
-                    lacking_in(error).into_iter().for_each(exhaustion::record);
-                    if lacking_in(error) == Some(SystemResource::Descriptors) {
-                        retry(|| self.withdraw_version(tree))?;
-                    }
-                }
+                Err(error) => lacking_in(error).into_iter().for_each(exhaustion::record),
             }
             done
         };
@@ -69,19 +62,6 @@ impl ObsoleteFiles {
             }
             Err(error) if lacking_in(&error).is_some() => self.remove(tree).map(|()| None),
             Err(error) => Err(error),
-        }
-    }
-
-    /// The library opens files to sync them after it has made a version current on disk, and forgets that version if
-    /// it gets no descriptor. This makes the one in memory current again.
-    fn withdraw_version(&self, tree: &AnyTree) -> io::Result<()> {
-        loop {
-            let commits = self.commits.get();
-            let version = tree.current_version().id();
-            let _locked = tree.get_version_history_lock();
-            if self.commits.get() == commits {
-                return stored::make_current(&self.folder, version);
-            }
         }
     }
 
@@ -136,7 +116,7 @@ fn close_value_file(tree: &AnyTree, path: &Path) {
 }
 
 /// The resource whose lack has caused `error`. Of an error about a temporary file, the library keeps only the text.
-fn lacking_in(error: &lsm_tree::Error) -> Option<SystemResource> {
+pub fn lacking_in(error: &lsm_tree::Error) -> Option<SystemResource> {
     SystemResource::lacking_in(error).or_else(|| {
         let code = error.to_string().rsplit_once("Os { code: ")?.1.split_once(',')?.0.parse().ok()?;
         SystemResource::lacking_in(&io::Error::from_raw_os_error(code))

@@ -91,7 +91,7 @@ pub fn pass(shared: &LsmShared, table_bytes: u64) -> lsm_tree::Result<()> {
         return Err(io::Error::from(io::ErrorKind::Interrupted).into());
     }
     shared.reclaiming.store(true, Ordering::Relaxed);
-    let merged = tree.major_compact(table_bytes, shared.watermark());
+    let merged = shared.commits.run(tree, || tree.major_compact(table_bytes, shared.watermark()));
     shared.reclaiming.store(false, Ordering::Relaxed);
     merged.inspect(|()| shared.gaps.clear())
 }

@@ -513,10 +513,8 @@ fn a_pass_that_gives_way_leaves_the_tree_as_it_was() {
         .unwrap();
     // Stopping marks the engine as closing.
     engine.upkeep.stop();
-    let (shared, litter) = (
-        &*engine.shared,
-        obsolete_files::ObsoleteFiles::of(&engine.shared.tree, SequenceNumberCounter::default()).unwrap(),
-    );
+    let shared = &*engine.shared;
+    let litter = obsolete_files::ObsoleteFiles::of(&shared.tree).unwrap();
     let tables =
         || std::fs::read_dir(directory.path().join("tree").join(lsm_tree::file::TABLES_FOLDER)).unwrap().count();
     let before = tables();

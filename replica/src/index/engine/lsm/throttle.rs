@@ -1,6 +1,7 @@
 //! Throttles compactions so that they do not affect client latency. An unthrottled compaction occupies a core for
 //! seconds and writes each table in one burst, which delays the log's syncs. The library's only hook into a compaction
-//! is its filter, so the throttle is a filter that keeps every row.
+//! is its filter, so the throttle is a filter that keeps every row. It also releases the [commit lock](super::commit) for
+//! the time of the merge.
 
 use std::panic::AssertUnwindSafe;
 use std::sync::atomic::Ordering;
@@ -40,7 +41,11 @@ impl Factory for MergeThrottle {
     }
 
     fn make_filter(&self, _: &Context) -> Box<dyn CompactionFilter> {
-        Box::new(Merge { shared: self.0.get().and_then(Weak::upgrade), rows: 0, rested: Instant::now() })
+        let shared = self.0.get().and_then(Weak::upgrade);
+        if let Some(shared) = &shared {
+            shared.commits.release();
+        }
+        Box::new(Merge { shared, rows: 0, rested: Instant::now() })
     }
 }
 
@@ -66,6 +71,13 @@ impl CompactionFilter for Merge {
             self.rested = Instant::now();
         }
         Ok(Verdict::Keep)
+    }
+
+    /// The library holds neither its versions nor its compaction state here, and commits next.
+    fn finish(self: Box<Self>) {
+        if let Some(shared) = &self.shared {
+            shared.commits.acquire();
+        }
     }
 }
 
