@@ -186,6 +186,11 @@ impl Heartbeat {
         self.not_ready.as_ref().is_some_and(|reason| reason.starts_with(DISK_HUNG))
     }
 
+    /// Whether the operating system has lately refused the node a resource.
+    pub fn is_exhausted(&self) -> bool {
+        self.not_ready.as_ref().is_some_and(|reason| reason.starts_with(OUT_OF))
+    }
+
     pub fn status(&self, group: GroupId) -> Option<&GroupStatus> {
         self.groups.binary_search_by_key(&group, |status| status.group).ok().map(|at| &self.groups[at])
     }
@@ -250,6 +255,9 @@ pub const DISK_ERROR: &str = "disk error";
 
 /// The start of [`Heartbeat::not_ready`] on a node that is only unready because some of its groups have no leader.
 pub const LEADERLESS: &str = "no leader known for groups";
+
+/// The start of [`Heartbeat::not_ready`] on a node that lacks descriptors, threads, memory or ports.
+pub const OUT_OF: &str = "out of ";
 
 /// [`Heartbeat::not_ready`] of a node that is shutting down.
 pub const STOPPING: &str = "stopping";

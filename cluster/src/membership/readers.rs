@@ -20,6 +20,11 @@ impl KnownNode {
     pub fn is_strained(&self) -> bool {
         self.heard.as_ref().is_some_and(|heard| shortage::is_strained(&heard.heartbeat.load))
     }
+
+    /// Whether the node lives, but lacks descriptors, threads, memory or ports.
+    pub fn is_exhausted(&self, now: Instant) -> bool {
+        self.alive(now) && self.heard.as_ref().is_some_and(|heard| heard.heartbeat.is_exhausted())
+    }
 }
 
 impl MembershipView {

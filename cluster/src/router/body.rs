@@ -216,7 +216,7 @@ impl ResumableBody {
         self.failed.push(self.source.open.node());
 
         let get = self.get.clone().resumed(self.seq, self.next, self.left);
-        let deadline = self.core.deadline();
+        let deadline = self.resume_deadline();
         let read = self.core.object_read(self.point, get.clone(), ObjectReadForm::CHEAPEST);
         let mut asked = self.ask(read, deadline).await?;
         if !self.core.follow_plan(self.point, &mut asked).await {
@@ -231,6 +231,14 @@ impl ResumableBody {
         self.source = BodySource { body: asked.body, open: asked.open, is_gathered: asked.is_gathered };
         self.waited = Duration::ZERO;
         Ok(())
+    }
+
+    /// A lack of a resource passes by itself, and a response that has begun cannot be refused, so it waits longer for that.
+    fn resume_deadline(&self) -> Instant {
+        let now = Instant::now();
+        let usual = self.core.deadline();
+        let is_exhausted = self.core.view().node(self.source.open.node()).is_some_and(|node| node.is_exhausted(now));
+        if is_exhausted { usual.max(now + PROGRESS_TIMEOUT) } else { usual }
     }
 
     fn is_continued_by(&self, response: &Response) -> bool {

@@ -9,14 +9,13 @@ use std::io;
 use std::sync::OnceLock;
 use std::time::Duration;
 
+use holdfast_wire::heartbeat::OUT_OF;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::blocking;
 use super::reserve::DescriptorReserve;
 
-/// How the reason begins with which an exhausted node is not ready.
-pub const OUT_OF: &str = "out of ";
 /// The delay before a call is repeated.
 pub const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// A resource counts as exhausted for this long after a failure.

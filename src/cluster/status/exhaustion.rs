@@ -1,6 +1,6 @@
 //! The processes that have run out of descriptors, threads, memory or ports.
 
-use holdfast_replica::file::exhaustion::OUT_OF;
+use holdfast_wire::heartbeat::OUT_OF;
 
 use super::{ClusterStatus, NodeView, ProblemKind};
 

@@ -6,13 +6,14 @@ use bytes::Bytes;
 use futures::{FutureExt, StreamExt};
 use holdfast_wire::condition::ReadCondition;
 use holdfast_wire::error::CallError;
+use holdfast_wire::heartbeat::OUT_OF;
 use holdfast_wire::pressure::{CallLoad, Pressure, Resource};
 use holdfast_wire::request::{Freshness, GetObject, RangeSpec, Read};
 use holdfast_wire::service::Body;
 
 use super::read::{get, read_of};
 use super::*;
-use crate::fake::object;
+use crate::fake::{object, unavailable};
 
 const SIZE: u64 = 1000;
 
@@ -276,5 +277,34 @@ async fn a_slow_replica_is_read_last_unless_the_gateway_shares_its_slow_link() {
         bench.fleet.script(|_, request| serve(request, SIZE, BodyEnding::Well));
         bench.get().await.unwrap();
         assert_eq!(bench.fleet.node(1).calls().len(), local_reads, "{resource:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_download_waits_for_exhausted_replicas_by_the_rule_of_progress() {
+    for (lack_seconds, expected_len) in [(20, SIZE), (60, 300)] {
+        let bench = bench(1).await;
+        for node in [1, 2, 3] {
+            let mut heartbeat = bench.fleet.node(node).heartbeat();
+            heartbeat.not_ready = Some(format!("{OUT_OF}descriptors"));
+            bench.fleet.node(node).say(heartbeat);
+        }
+        tokio::time::sleep(Duration::from_millis(300)).await;
+
+        let recovery = Instant::now() + Duration::from_secs(lack_seconds);
+        let mut is_first = true;
+        bench.fleet.script(move |_, request| {
+            if std::mem::take(&mut is_first) {
+                serve(request, 300, BodyEnding::Stalled)
+            } else if Instant::now() < recovery {
+                unavailable()
+            } else {
+                serve(request, SIZE, BodyEnding::Well)
+            }
+        });
+
+        let ((got, error), took) = timed(bytes(bench.get().await)).await;
+        assert_eq!(got, content(0, expected_len), "{error:?}");
+        assert!(took < Duration::from_secs(27), "{took:?}");
     }
 }
