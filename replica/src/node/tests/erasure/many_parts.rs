@@ -1,5 +1,6 @@
 //! A read costs what it reads, however many parts its object has.
 
+use futures::StreamExt;
 use holdfast_cluster::router::{FetchedObject, RequestModes, Router};
 use holdfast_wire::id::{Seq, UploadId};
 use holdfast_wire::request::{CompleteUpload, CopyPart};
@@ -46,6 +47,19 @@ impl CodedStand {
         gateway.get_excerpt(&self.stand.bucket, RequestModes::default(), get).await.unwrap()
     }
 
+    /// Reads the first parts of the range with which a replication begins. A copy reads in the same way.
+    async fn assert_few_open_files(&self, gateway: &Router, step: &str) {
+        let limit = self.open_files() + 8;
+        let range = RangeSpec::Stored { first: 0, count: u64::from(PARTS) * PART_MIN };
+        let mut download = self.fetch(gateway, range).await;
+
+        let mut received = 0;
+        while received < 10 * PART_MIN {
+            received += download.body.next().await.unwrap().unwrap().len() as u64;
+            assert!(self.open_files() <= limit, "{step}: {} open files after {received} bytes", self.open_files());
+        }
+    }
+
     fn file_lookups(&self) -> u64 {
         self.stand.cluster.disks.iter().map(SimulatedFiles::lookups).sum()
     }
@@ -84,4 +98,24 @@ async fn a_read_opens_and_receives_only_the_parts_that_it_reaches() {
         assert_eq!((one.part_count(), one.stored_range()), (PARTS, (6 * PART_MIN, PART_MIN)));
         assert_eq!(one.part(7).map(|part| part.size), Some(PART_MIN));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_long_read_closes_each_part_of_copies_and_of_fragments_also_without_a_holder() {
+    let config = NodeConfig { erasure_delay: Duration::from_millis(500), ..NodeConfig::default() };
+    let mut coded = CodedStand { stand: Stand::start(4, config).await, objects: Vec::new() };
+    coded.put_many_parts().await;
+    let gateway = coded.stand.cluster.router();
+    coded.until_stored(&VOTERS, 1).await;
+    sleep(Duration::from_secs(1)).await;
+    coded.assert_few_open_files(&gateway, "copies").await;
+
+    coded.switch(true).await;
+    coded.until_stored(&VOTERS, 2).await;
+    sleep(Duration::from_secs(1)).await;
+    coded.assert_few_open_files(&gateway, "fragments").await;
+
+    coded.stand.cluster.kill(2);
+    sleep(Duration::from_secs(3)).await;
+    coded.assert_few_open_files(&gateway, "without a holder").await;
 }
