@@ -233,7 +233,7 @@ impl ResumableBody {
         Ok(())
     }
 
-    /// A lack of a resource passes by itself, and a response that has begun cannot be refused, so it waits longer for that.
+    /// A response that has begun cannot be refused, so it waits longer for a lack of a resource to pass.
     fn resume_deadline(&self) -> Instant {
         let now = Instant::now();
         let usual = self.core.deadline();
