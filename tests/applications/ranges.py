@@ -34,6 +34,7 @@ READS = 30
 IDLE_SECONDS = 5
 # The objects, and the arguments of their uploads.
 OBJECTS = {"none": {}, "SSE-S3": {"ServerSideEncryption": "AES256"}}
+FRAGMENTS = 3 * len(OBJECTS)
 BUCKET = "ranges"
 MASTER_KEY = base64.b64encode(os.urandom(32)).decode()
 # The offset of `tcpi_bytes_received` in Linux's `struct tcp_info`.
@@ -46,17 +47,22 @@ class Store:
     processes: list[Process]
     endpoints: list[tuple[str, int]]
 
-    def upload(self) -> None:
-        with closing(client("http://{}:{}".format(*self.endpoints[0]), ROOT_KEY)) as s3:
+    def s3(self) -> closing:
+        return closing(client("http://{}:{}".format(*self.endpoints[0]), ROOT_KEY))
+
+    def create_bucket(self) -> None:
+        with self.s3() as s3:
             until("the bucket is created", lambda: s3.create_bucket(Bucket=BUCKET), tolerate=(ClientError,))
+
+    def upload(self) -> None:
+        with self.s3() as s3:
             for key, arguments in OBJECTS.items():
                 s3.put_object(Bucket=BUCKET, Key=key, Body=CONTENT, **arguments)
 
     def data_files(self) -> list[Path]:
-        """The files with the objects' fragments. Metadata and logs are in smaller ones."""
-        files = [path for path in self.folder.rglob("*") if path.stat().st_size >= len(CONTENT) // 2]
-        assert len(files) == 3 * len(OBJECTS), f"the objects are not stored with 2+1: {files}"
-        return files
+        """The files with the objects' fragments. Metadata and logs are in smaller ones, and MinIO has a trash."""
+        paths = [path for path in self.folder.rglob("*") if ".minio.sys" not in path.parts]
+        return [path for path in paths if path.stat().st_size >= len(CONTENT) // 2]
 
     def bytes_from_disk(self) -> int:
         return sum(io_counter(process, "read_bytes") for process in self.processes)
@@ -69,6 +75,7 @@ def holdfast(folder: Path) -> Iterator[Store]:
     endpoints = [(node.address, cluster.ports["S3"]) for node in cluster.nodes]
     store = Store(folder, [node.process for node in cluster.nodes], endpoints)
 
+    store.create_bucket()
     store.upload()
     cluster.until_whole()
     yield store
@@ -92,7 +99,13 @@ def minio(folder: Path, program: str) -> Iterator[Store]:
         process.until_ready(lambda port=port: fetch(host, port, "/minio/health/cluster?maintenance=true") == "")
     store = Store(folder, processes, [(host, port) for port in ports])
 
-    store.upload()
+    def upload_to_all_drives() -> bool:
+        """Soon after its start, MinIO may still leave out a drive."""
+        store.upload()
+        return len(store.data_files()) == FRAGMENTS
+
+    store.create_bucket()
+    until("MinIO stores all fragments", upload_to_all_drives, interval=2, tolerate=(FileNotFoundError,))
     yield store
     for process in processes:
         process.stop()
@@ -148,6 +161,7 @@ def cost(store: Store, files: list[Path], key: str, size: int) -> tuple[float, f
 
 def costs(store: Store) -> dict[tuple[str, str], tuple[float, float]]:
     files = store.data_files()
+    assert len(files) == FRAGMENTS, f"the objects are not stored with 2+1: {files}"
     return {(name, key): cost(store, files, key, size) for key in OBJECTS for name, size in RANGES.items()}
 
 
