@@ -13,11 +13,9 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::demand::{Demand, DiskSet};
 use super::disks::DiskReport;
-use super::queue::{Room, Ticket, WriteQueue};
+use super::queue::{Arrival, PART_WAIT_MAX, Room, Ticket, WAIT_MAX, WriteQueue};
 use super::writer::{Writer, current_writer};
 
-/// How long a write waits. Most clients time out after 30 seconds or more.
-pub const WAIT_MAX: Duration = Duration::from_secs(20);
 /// How often the heartbeats are read while writes wait.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 /// How often a long wait is compared with what explains it.
@@ -132,16 +130,18 @@ impl DiskPermit<'_> {
         room.is_some()
     }
 
-    /// Waits for room. Fails after [`WAIT_MAX`], or if the queue is full.
+    /// Waits for room. Fails after [`WAIT_MAX`] or [`PART_WAIT_MAX`], or if the queue is full.
     pub async fn take(&mut self, demand: &Demand, reports: &dyn DiskReports, writer: Option<&dyn Writer>) -> bool {
         let gate = self.gate;
         let is_retry = writer.is_some_and(|writer| writer.is_retry());
+        let part = writer.and_then(|writer| writer.part());
+        let is_part = part.is_some();
         let queue_limit = writer.map_or(usize::MAX, |writer| writer.queue_limit());
 
         let mut waiting = {
             let now = Instant::now();
             let mut queue = gate.queue.lock();
-            let (ticket, granted) = queue.enqueue(&self.tenant, demand.clone(), is_retry);
+            let (ticket, granted) = queue.enqueue(&self.tenant, demand.clone(), Arrival { time: now, is_retry, part });
             queue.grant(now);
             queue.shorten(queue_limit, now);
             Waiting { gate, tenant: &self.tenant, demand, ticket, granted }
@@ -149,11 +149,12 @@ impl DiskPermit<'_> {
         let room = tokio::select! {
             biased;
             room = &mut waiting.granted => room.ok(),
-            () = sleep(WAIT_MAX) => None,
+            () = sleep(if is_part { PART_WAIT_MAX } else { WAIT_MAX }) => None,
             () = gate.poll_reports(reports, queue_limit) => None,
         };
         drop(waiting);
-        if room.is_none() {
+        // Serving the newest parts would begin further uploads.
+        if room.is_none() && !is_part {
             gate.queue.lock().note_refused(&self.tenant);
         }
 

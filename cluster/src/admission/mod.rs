@@ -10,6 +10,7 @@ mod client_wait;
 mod demand;
 mod disks;
 mod gate;
+mod parts;
 mod queue;
 mod window;
 mod writer;
@@ -19,6 +20,7 @@ pub use self::demand::DiskWork;
 pub(crate) use self::demand::{Demand, DiskSet};
 pub(crate) use self::disks::DiskReport;
 pub(crate) use self::gate::{DiskGate, DiskPermit, DiskReports};
+pub use self::parts::UploadPart;
 pub(crate) use self::writer::is_already_admitted;
 pub use self::writer::{Writer, already_admitted, current_writer, with_writer};
 

@@ -3,16 +3,23 @@
 //! The next write is one of the tenant that has been served least, by cost. A tenant's own writes begin in the order
 //! of their arrival, retries first. While its writes leave the queue unserved, the newest begin first instead. The
 //! oldest would be abandoned before they end, and their backlog would delay new writes long after the overload.
+//! Overdue [parts](super::parts) have an order of their own.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::demand::{CHARGED_BYTES_MAX, Demand, DiskSet, WorkKind};
 use super::disks::Disks;
+use super::parts::{BegunParts, UploadPart};
 
+/// How long a write waits. Most clients time out after 30 seconds or more.
+pub const WAIT_MAX: Duration = Duration::from_secs(20);
+/// The same for a part. The AWS CLI sends ten at once, makes three attempts for each, and times out after a minute.
+pub const PART_WAIT_MAX: Duration = Duration::from_secs(50);
 /// Every tenant may have log entries of this cost outside the windows. They share the syncs that happen anyway.
 const RESERVE: u64 = 16 << 10;
 /// After each abandoned write, this many are taken newest first.
@@ -43,8 +50,16 @@ pub struct Ticket {
     number: u64,
 }
 
+/// What determines a write's turn among those of its tenant.
+pub struct Arrival {
+    pub time: Instant,
+    pub is_retry: bool,
+    pub part: Option<UploadPart>,
+}
+
 struct Waiter {
     demand: Demand,
+    arrival: Arrival,
     /// Dropping it refuses the write.
     granted: oneshot::Sender<Room>,
 }
@@ -57,6 +72,7 @@ struct Account {
     served: u64,
     /// How many more writes are taken newest first.
     newest_first: u32,
+    begun: BegunParts,
 }
 
 impl Account {
@@ -67,6 +83,11 @@ impl Account {
     /// The write with the lowest rank begins first.
     fn rank(&self, line: &LineKey, number: u64) -> (bool, u64) {
         (!line.is_retry, if self.newest_first > 0 { u64::MAX - number } else { number })
+    }
+
+    fn parts(&self) -> impl Iterator<Item = (&LineKey, u64, &Waiter, &UploadPart)> {
+        let waiters = self.lines.iter().flat_map(|(key, line)| line.iter().map(move |waiter| (key, waiter)));
+        waiters.filter_map(|(key, (number, waiter))| Some((key, *number, waiter, waiter.arrival.part.as_ref()?)))
     }
 
     /// The oldest and the newest write of each line.
@@ -111,7 +132,12 @@ impl WriteQueue {
         self.grant(now);
     }
 
-    pub fn enqueue(&mut self, tenant: &Arc<str>, demand: Demand, is_retry: bool) -> (Ticket, oneshot::Receiver<Room>) {
+    pub fn enqueue(
+        &mut self,
+        tenant: &Arc<str>,
+        demand: Demand,
+        arrival: Arrival,
+    ) -> (Ticket, oneshot::Receiver<Room>) {
         let account = self.accounts.entry(tenant.clone()).or_default();
         if account.lines.is_empty() {
             account.served = account.served.max(self.served);
@@ -120,8 +146,8 @@ impl WriteQueue {
         self.waiting += 1;
 
         let (granted, receiver) = oneshot::channel();
-        let line = LineKey { disks: demand.disks.clone(), kind: demand.work.kind, is_retry };
-        account.lines.entry(line.clone()).or_default().insert(self.last_number, Waiter { demand, granted });
+        let line = LineKey { disks: demand.disks.clone(), kind: demand.work.kind, is_retry: arrival.is_retry };
+        account.lines.entry(line.clone()).or_default().insert(self.last_number, Waiter { demand, arrival, granted });
         (Ticket { tenant: tenant.clone(), line, number: self.last_number }, receiver)
     }
 
@@ -151,8 +177,9 @@ impl WriteQueue {
 
     /// Lets the writes begin for which there is room.
     pub fn grant(&mut self, now: Instant) {
-        while let Some((ticket, room)) = self.next_to_grant(now) {
-            let Some(Waiter { demand, granted }) = self.remove(&ticket) else { return };
+        while let Some(turn) = self.next_to_grant(now) {
+            let (ticket, room) = self.instead_of_part(&turn.0, now).unwrap_or(turn);
+            let Some(Waiter { demand, arrival, granted }) = self.remove(&ticket) else { return };
             if granted.send(room).is_err() {
                 continue;
             }
@@ -164,6 +191,10 @@ impl WriteQueue {
             account.served = start + demand.work.charge;
             account.newest_first = account.newest_first.saturating_sub(1);
             self.served = self.served.max(start);
+
+            if let Some(part) = arrival.part {
+                account.begun.add(part);
+            }
         }
     }
 
@@ -191,6 +222,24 @@ impl WriteQueue {
         });
         let (_, tenant, line, number, room) = fitting.min_by_key(|(order, ..)| *order)?;
         Some((Ticket { tenant: tenant.clone(), line: line.clone(), number }, room))
+    }
+
+    /// If it is the turn of a part while some are overdue, this returns the one whose loss would waste most.
+    fn instead_of_part(&self, turn: &Ticket, now: Instant) -> Option<(Ticket, Room)> {
+        let account = self.accounts.get(&turn.tenant)?;
+        let is_part = account.lines.get(&turn.line)?.get(&turn.number)?.arrival.part.is_some();
+        let is_any_overdue = account.ends().any(|(.., waiter)| now >= waiter.arrival.time + WAIT_MAX);
+        if !is_part || !is_any_overdue {
+            return None;
+        }
+
+        let progress = account.begun.progress(account.parts().map(|(.., part)| part));
+        let fitting = account.parts().filter_map(|(line, number, waiter, part)| {
+            let room = self.room_for(&turn.tenant, &waiter.demand, now)?;
+            Some(((progress.rank(part, line.is_retry), account.rank(line, number)), line, number, room))
+        });
+        let (_, line, number, room) = fitting.min_by_key(|(order, ..)| *order)?;
+        Some((Ticket { tenant: turn.tenant.clone(), line: line.clone(), number }, room))
     }
 
     fn room_for(&self, tenant: &str, demand: &Demand, now: Instant) -> Option<Room> {

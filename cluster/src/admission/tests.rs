@@ -18,6 +18,8 @@ use super::disks::Disks;
 use super::window::DiskWindow;
 use super::*;
 
+mod multipart;
+
 const MIB: u64 = 1 << 20;
 const SMALL: u64 = 128 << 10;
 const SECOND: Duration = Duration::from_secs(1);
@@ -80,6 +82,8 @@ struct Client {
     /// The time that an admitted upload spends without the disk's queue.
     latency: Duration,
     failed_attempts: u32,
+    /// The numbers of its multipart upload and of its part.
+    part: Option<(u64, u32)>,
 }
 
 const PATIENT: Client = Client {
@@ -88,6 +92,7 @@ const PATIENT: Client = Client {
     timeout: Duration::from_secs(3600),
     latency: Duration::ZERO,
     failed_attempts: 0,
+    part: None,
 };
 
 impl Writer for Client {
@@ -97,6 +102,10 @@ impl Writer for Client {
 
     fn is_retry(&self) -> bool {
         self.failed_attempts > 0
+    }
+
+    fn part(&self) -> Option<UploadPart> {
+        self.part.map(|(upload, number)| UploadPart { upload: upload.to_string(), number })
     }
 
     fn queue_limit(&self) -> usize {

@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 
+use super::parts::UploadPart;
+
 tokio::task_local! {
     static WRITER: Option<Arc<dyn Writer>>;
     static ADMITTED: ();
@@ -15,6 +17,9 @@ pub trait Writer: Send + Sync {
 
     /// Whether the client says that an earlier attempt has failed.
     fn is_retry(&self) -> bool;
+
+    /// The part that the request stores, if it does.
+    fn part(&self) -> Option<UploadPart>;
 
     /// How many writes may wait in this gateway.
     fn queue_limit(&self) -> usize;

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use holdfast_cluster::admission::Writer;
+use holdfast_cluster::admission::{UploadPart, Writer};
+use holdfast_gateway_protocol::query;
 
 use super::GatewayShared;
 use crate::auth::StandingCaller;
@@ -34,6 +35,12 @@ impl Writer for RequestWriter {
 
     fn is_retry(&self) -> bool {
         Invocation::attempt(&self.call.head).is_some_and(|attempt| attempt > 1)
+    }
+
+    fn part(&self) -> Option<UploadPart> {
+        let query = self.call.head.uri.query()?;
+        let value = |name: &str| query::pairs(query).find(|pair| pair.name == name).map(|pair| pair.value);
+        Some(UploadPart { upload: value("uploadId")?.into_owned(), number: value("partNumber")?.parse().ok()? })
     }
 
     fn queue_limit(&self) -> usize {

@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use holdfast_cluster::admission::{Writer, with_writer};
+use holdfast_cluster::admission::{UploadPart, Writer, with_writer};
 use holdfast_gateway_protocol::checksum;
 use holdfast_test_node::TestNode;
 use holdfast_wire::encryption::secrets::Seal;
@@ -169,6 +169,10 @@ impl Writer for LateWriter {
 
     fn is_retry(&self) -> bool {
         false
+    }
+
+    fn part(&self) -> Option<UploadPart> {
+        None
     }
 
     fn queue_limit(&self) -> usize {
