@@ -29,8 +29,28 @@ pub struct RebuildTracker {
 #[derive(Debug, Default)]
 struct LostNode {
     copies: BTreeMap<GroupId, LostCopy>,
-    /// The time in milliseconds and the rebuilt bytes of the recent rounds in which copies were moving.
-    samples: VecDeque<(u64, u64)>,
+    /// The recent rounds in which copies were moving.
+    samples: VecDeque<Sample>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Sample {
+    at_ms: u64,
+    bytes_rebuilt: u64,
+    bytes_left: u64,
+}
+
+impl Sample {
+    /// The bytes that were rebuilt in each second since `earlier`.
+    fn rate_since(&self, earlier: &Self) -> Option<u64> {
+        ((self.bytes_rebuilt - earlier.bytes_rebuilt) * 1000).checked_div(self.at_ms - earlier.at_ms)
+    }
+
+    /// Clients add to what is left, so this is lower than the rate, and `None` if they outpace the rebuild.
+    fn gain_since(&self, earlier: &Self) -> Option<u64> {
+        let gain = (earlier.bytes_left.checked_sub(self.bytes_left)? * 1000).checked_div(self.at_ms - earlier.at_ms);
+        gain.filter(|gain| *gain > 0)
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -97,12 +117,13 @@ impl LostNode {
         let successors: Vec<NodeId> = left.iter().filter_map(|copy| copy.successor).collect();
         let bytes: u64 = self.copies.values().map(|copy| copy.bytes).sum();
         let bytes_left: u64 = left.iter().map(|copy| copy.bytes - copy.fetched).sum();
-        let bytes_per_second = match successors.is_empty() {
+        let latest = Sample { at_ms: now_ms, bytes_rebuilt: bytes - bytes_left, bytes_left };
+        let oldest = match successors.is_empty() {
             true => {
                 self.samples.clear();
-                None
+                latest
             }
-            false => self.rate(now_ms, bytes - bytes_left),
+            false => self.add(latest),
         };
         // With all bytes in place, a copy waits for something whose duration is unknown.
         let can_end = can_end && bytes_left > 0;
@@ -115,17 +136,16 @@ impl LostNode {
             receivers: BTreeSet::from_iter(successors).len() as u32,
             bytes,
             bytes_left,
-            bytes_per_second,
-            seconds_left: bytes_per_second.filter(|rate| can_end && *rate > 0).map(|rate| bytes_left.div_ceil(rate)),
+            bytes_per_second: latest.rate_since(&oldest),
+            seconds_left: latest.gain_since(&oldest).filter(|_| can_end).map(|gain| bytes_left.div_ceil(gain)),
         }
     }
 
-    /// Adds a sample, and returns the bytes per second since the oldest one.
-    fn rate(&mut self, now_ms: u64, rebuilt: u64) -> Option<u64> {
+    /// Adds a sample, and returns the oldest one.
+    fn add(&mut self, latest: Sample) -> Sample {
         // The figure falls when a successor restarts, or a shard shrinks. Earlier samples then say nothing.
-        self.samples.retain(|(at_ms, before)| at_ms + WINDOW_MS >= now_ms && *before <= rebuilt);
-        self.samples.push_back((now_ms, rebuilt));
-        let (since_ms, before) = self.samples[0];
-        ((rebuilt - before) * 1000).checked_div(now_ms - since_ms)
+        self.samples.retain(|old| old.at_ms + WINDOW_MS >= latest.at_ms && old.bytes_rebuilt <= latest.bytes_rebuilt);
+        self.samples.push_back(latest);
+        self.samples[0]
     }
 }

@@ -74,7 +74,7 @@ impl fmt::Display for RebuildNote<'_> {
                 write!(f, "at {}/s it ends in about {} ({end})", HumanBytes(rate), HumanDuration(left))
             }
             (Some(rate @ 1..), None) => {
-                write!(f, "{}/s, but some copies are held up, so its end is unknown", HumanBytes(rate))
+                write!(f, "{}/s, but some copies are held up or grow faster, so its end is unknown", HumanBytes(rate))
             }
             (Some(0), None) => write!(f, "no progress was measured, so its end is unknown"),
             (None, _) => write!(f, "its end is not known yet"),

@@ -241,3 +241,19 @@ fn progress_counts_fetched_bytes_and_claims_an_end_only_while_it_advances() {
     world.settle_all();
     assert_eq!(observe(&world, 0, 520), None);
 }
+
+#[test]
+fn the_end_of_a_rebuild_allows_for_what_clients_add() {
+    let mut world = World::new(5, &[[1, 2, 3]]).without(&[3]);
+    world.layout.map.groups[0].voters = ids(&[1, 2, 4]);
+    let mut tracker = RebuildTracker::default();
+    let mut seconds_left = |size: f64, fetched: f64, seconds: u64| {
+        world.groups[0].takes.disk = size * GIB;
+        let fetched: FetchedBytes = [((NodeId(4), GroupId(0)), (fetched * GIB) as u64)].into();
+        tracker.observe(world.input(), &fetched, &[], 1000 * seconds).pop().unwrap().seconds_left
+    };
+
+    assert_eq!(seconds_left(4.0, 0.0, 0), None);
+    assert_eq!(seconds_left(5.0, 2.0, 16), Some(48));
+    assert_eq!(seconds_left(8.0, 3.0, 32), None);
+}
