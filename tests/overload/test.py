@@ -14,7 +14,7 @@ from pathlib import Path
 from harness import lab
 from harness.lab import Machine
 from harness.waiting import until
-from load import BUCKET, KIB, OK, Figures, Load, Request, downloads, send_all, uploads, with_document
+from load import BUCKET, KIB, OK, ROOT, S3_PORT, Figures, Load, Request, downloads, send_all, uploads, with_document
 from stores import Holdfast, Status, sentences
 
 SMALL = uploads(KIB)
@@ -230,6 +230,31 @@ def cold_delete(store: Holdfast) -> None:
     assert send_all(address, [Request("GET", path) for path in deleted]) == {"404"}
 
 
+def replication(store: Holdfast) -> None:
+    """Five objects are replicated to a site whose disks need 50 seconds for them, so that each upload seems to stall."""
+    folder = store.machines[0].folder.parent
+    west = Holdfast(store.binary, folder)
+    with west.running():
+        secret = folder / "west-secret"
+        secret.write_text(ROOT[1])
+        endpoint = f"http://{west.addresses[0]}:{S3_PORT}"
+        credentials = ["--access-key", ROOT[0], "--secret-key-file", str(secret)]
+        name = BUCKET.removeprefix("/")
+        assert send_all(west.addresses[0], [Request("PUT", "/copy")]) == {OK}
+        store.command("remote", "add", "west", "--endpoint", endpoint, *credentials, "--for", f"{name}=copy")
+        store.command("replicate", "start", name, "--to", "west", "--yes")
+
+        def have_arrived(paths: list[str]) -> bool:
+            copies = [Request("GET", "/copy" + path.removeprefix(BUCKET), 0, {"range": "bytes=0-0"}) for path in paths]
+            return send_all(west.addresses[0], copies) == {"206"}
+
+        until("the first pass has ended", lambda: have_arrived(store.samples), 20)
+        west.limit(bytes_per_second=400 * KIB)
+        puts = [uploads(4096 * KIB)() for _ in range(5)]
+        assert send_all(store.addresses[0], puts) == {OK}
+        until("the objects have arrived", lambda: have_arrived([put.path for put in puts]), 70, interval=2)
+
+
 SCENARIOS = {
     "copies": overload,
     "fragments": overload,
@@ -239,6 +264,7 @@ SCENARIOS = {
     "cpu": short_of_cpu,
     "cpu-overload": cpu_overload,
     "cold-delete": cold_delete,
+    "replication": replication,
 }
 
 

@@ -28,6 +28,9 @@ pub enum RemoteError {
     /// A status that asks for a retry.
     #[error("the remote responded with {0}")]
     Status(StatusCode),
+    /// Like `Status`, if the error code says that the remote is overloaded.
+    #[error("the remote responded with {0}")]
+    SlowDown(StatusCode),
     /// The remote rejects this cluster's access key, clock or region.
     #[error("the remote rejected the credentials: {0}")]
     Credentials(String),
@@ -56,6 +59,7 @@ impl RemoteError {
             | Self::Broken(_)
             | Self::Timeout
             | Self::Status(_)
+            | Self::SlowDown(_)
             | Self::Credentials(_)
             | Self::InvalidResponse(_) => true,
             Self::Unconfirmed
@@ -70,7 +74,7 @@ impl RemoteError {
 
     /// Whether an immediate retry may succeed.
     pub fn is_transient(&self) -> bool {
-        matches!(self, Self::Unreachable(_) | Self::Broken(_) | Self::Status(_))
+        matches!(self, Self::Unreachable(_) | Self::Broken(_) | Self::Status(_) | Self::SlowDown(_))
     }
 }
 
@@ -129,10 +133,10 @@ impl RemoteRequestError {
 
     /// Whether the request may well succeed later, so that the failure says nothing about what the remote supports.
     pub fn is_outage(&self) -> bool {
-        use RemoteError::{BreakerOpen, Broken, Busy, Status, Timeout, Unreachable};
+        use RemoteError::{BreakerOpen, Broken, Busy, SlowDown, Status, Timeout, Unreachable};
         match self {
             Self::Failed(Status(status)) => status.is_server_error() || *status == StatusCode::TOO_MANY_REQUESTS,
-            Self::Failed(Unreachable(_) | Broken(_) | Timeout | BreakerOpen | Busy) => true,
+            Self::Failed(Unreachable(_) | Broken(_) | Timeout | SlowDown(_) | BreakerOpen | Busy) => true,
             Self::Failed(_) | Self::Rejected(_) => false,
         }
     }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 use holdfast_gateway_protocol::document_limits::REMOTE_BYTES;
 use holdfast_gateway_protocol::limits::AdmissionPermit;
@@ -13,9 +14,10 @@ use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body::Frame;
 use http_body_util::{BodyExt, Limited, StreamBody};
 use hyper::body::Incoming;
+use parking_lot::Mutex;
 use ring::digest::{SHA256, digest};
 use tokio::sync::Notify;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::endpoint::Endpoint;
@@ -32,6 +34,9 @@ const ERROR_MAX: usize = 64 << 10;
 
 /// How long a body is held back for `100 Continue`, which not every server sends.
 const CONTINUE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A remote is asked whether it is alive when a request has stalled, and nothing was answered, for this long.
+const LIVENESS_CHECK_AFTER: Duration = Duration::from_secs(10);
 
 /// The body of a request.
 pub enum RequestPayload {
@@ -102,6 +107,8 @@ pub(super) struct Transport {
     pub signer: RemoteSigner,
     pub client: HttpClient,
     pub shared: Arc<RemoteShared>,
+    /// When the remote last sent a response, with any status.
+    pub answered_at: Mutex<Instant>,
 }
 
 impl Transport {
@@ -151,13 +158,47 @@ impl Transport {
             biased;
             response = self.client.send(request) => response?,
             () = progress.stalled(limit) => return Err(RemoteError::Timeout),
+            () = self.until_dead(outgoing, region, &progress), if outgoing.checks_liveness => {
+                return Err(RemoteError::Timeout);
+            }
         };
+        *self.answered_at.lock() = Instant::now();
+
         if matches!(response.status().as_u16(), 200 | 204 | 206 | 304) {
             return Ok(RawResponse::Success(response));
         }
         let (head, body) = response.into_parts();
         let read = timeout(RESPONSE_TIMEOUT, Limited::new(body, ERROR_MAX).collect()).await;
         Ok(RawResponse::Failure(head, read.ok().and_then(Result::ok).map(|body| body.to_bytes()).unwrap_or_default()))
+    }
+
+    /// Completes when the request has stalled, and the remote has answered nothing, for [`RESPONSE_TIMEOUT`].
+    fn until_dead<'a>(
+        &'a self,
+        outgoing: &'a OutgoingRequest,
+        region: Option<&'a str>,
+        progress: &'a StallTimer,
+    ) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            loop {
+                progress.stalled(LIVENESS_CHECK_AFTER).await;
+                if self.silence() >= LIVENESS_CHECK_AFTER {
+                    let check = OutgoingRequest::new(Method::HEAD, outgoing.bucket(), "");
+                    let limit = RESPONSE_TIMEOUT - LIVENESS_CHECK_AFTER;
+                    // Any response ends the silence, even a denial.
+                    let _ = Box::pin(self.exchange(&check, region, RequestPayload::Whole(Bytes::new()), limit)).await;
+                }
+
+                if self.silence() >= RESPONSE_TIMEOUT && progress.has_run_for(RESPONSE_TIMEOUT) {
+                    return;
+                }
+                sleep(LIVENESS_CHECK_AFTER / 2).await;
+            }
+        })
+    }
+
+    fn silence(&self) -> Duration {
+        self.answered_at.lock().elapsed()
     }
 }
 

@@ -22,6 +22,8 @@ pub mod response;
 mod shared;
 mod sign;
 mod sink;
+#[cfg(test)]
+mod slow_tests;
 pub mod store;
 pub mod upload;
 mod versions;

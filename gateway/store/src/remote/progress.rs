@@ -21,6 +21,10 @@ impl StallTimer {
         *self.0.lock() = None;
     }
 
+    pub fn has_run_for(&self, limit: Duration) -> bool {
+        self.0.lock().is_some_and(|since| since.elapsed() >= limit)
+    }
+
     /// Completes when the timer has run for `limit`.
     pub async fn stalled(&self, limit: Duration) {
         loop {

@@ -18,6 +18,8 @@ pub struct OutgoingRequest {
     pub query: Vec<(String, String)>,
     /// The headers, without host, length and signature.
     pub headers: HeaderMap,
+    /// Whether the request fails before its timeout if the remote answers nothing else either.
+    pub checks_liveness: bool,
 }
 
 impl OutgoingRequest {
@@ -25,7 +27,7 @@ impl OutgoingRequest {
     pub fn new(method: Method, bucket: &str, key: &str) -> Self {
         let path = if key.is_empty() { format!("/{bucket}") } else { format!("/{bucket}/{key}") };
         let path = utf8_percent_encode(&path, IN_PATH).to_string();
-        Self { method, path, query: Vec::new(), headers: HeaderMap::new() }
+        Self { method, path, query: Vec::new(), headers: HeaderMap::new(), checks_liveness: false }
     }
 
     pub fn bucket(&self) -> &str {

@@ -108,6 +108,9 @@ pub fn classify(request: &OutgoingRequest, region: &str, head: &Parts, body: &By
         Some(code) if OWN_CREDENTIAL_CODES.contains(&code) => {
             RemoteErrorResponse::Failed(RemoteError::Credentials(code.to_owned()))
         }
+        Some("SlowDown" | "SlowDownRead" | "SlowDownWrite") => {
+            RemoteErrorResponse::Failed(RemoteError::SlowDown(status))
+        }
         Some(code) if RETRYABLE_CODES.contains(&code) => RemoteErrorResponse::Failed(RemoteError::Status(status)),
         Some(_) if status.is_server_error() && status != StatusCode::NOT_IMPLEMENTED => {
             RemoteErrorResponse::Failed(RemoteError::Status(status))

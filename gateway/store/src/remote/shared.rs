@@ -13,6 +13,10 @@ pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The timeout of requests for which the remote may have to copy gigabytes.
 pub const LONG_RESPONSE_TIMEOUT: Duration = Duration::from_secs(600);
 
+/// How long a live remote may take to store a buffered body. Holdfast lets a write wait for its disks for up to 50 s,
+/// and then fails it after at most 100 s without progress.
+pub(super) const BUFFERED_WRITE_TIMEOUT: Duration = Duration::from_secs(160);
+
 /// Provides the networks for connecting to remotes.
 pub trait RemoteNets: Send + Sync + 'static {
     fn plain(&self) -> Arc<dyn Net>;

@@ -20,7 +20,7 @@ use super::endpoint::Endpoint;
 use super::exchange::{RawResponse, RemoteResponse, RequestPayload, Transport};
 use super::request::{OutgoingRequest, check_key, has_empty_segments};
 use super::response::{self, RemoteErrorResponse};
-use super::shared::{RESPONSE_TIMEOUT, RemoteShared};
+use super::shared::{BUFFERED_WRITE_TIMEOUT, LONG_RESPONSE_TIMEOUT, RESPONSE_TIMEOUT, RemoteShared};
 use super::sign::{RemoteSecret, RemoteSigner};
 use crate::breaker::CircuitBreaker;
 use crate::outbound::HttpClient;
@@ -102,6 +102,7 @@ impl RemoteStore {
                 signer,
                 client: HttpClient::pooled(net, shared.scheduler.clone()),
                 shared,
+                answered_at: Mutex::new(Instant::now()),
             },
             breaker: CircuitBreaker::default(),
             requests: Arc::new(AdmissionGate::new(&quarter)),
@@ -258,6 +259,22 @@ impl RemoteStore {
             Attempt::Done(result) => result,
             Attempt::Unclear(head) => Err(self.clarify(outgoing, &head).await),
         }
+    }
+
+    /// Like [`send`](Self::send), for a body that no client waits for. Sending it again would add to the load of a slow
+    /// remote, so it gets minutes while the remote is alive.
+    pub async fn send_in_background(
+        &self,
+        mut outgoing: OutgoingRequest,
+        payload: RequestPayload,
+    ) -> Result<RemoteResponse, RemoteRequestError> {
+        let limit = match &payload {
+            RequestPayload::Whole(_) => BUFFERED_WRITE_TIMEOUT,
+            // The socket buffers of each connection hide the remote's progress through megabytes.
+            RequestPayload::Streamed { .. } => LONG_RESPONSE_TIMEOUT,
+        };
+        outgoing.checks_liveness = true;
+        self.send(&outgoing, payload, limit).await
     }
 
     async fn attempt(&self, outgoing: &OutgoingRequest, payload: RequestPayload, limit: Duration) -> Attempt {

@@ -12,14 +12,14 @@ use http::response::Parts;
 use http::{HeaderName, HeaderValue};
 
 use super::description::ObjectDescription;
-use super::exchange::RequestPayload;
+use super::exchange::{RemoteResponse, RequestPayload};
 use super::progress::StallTimer;
 use super::request::OutgoingRequest;
 use super::shared::RESPONSE_TIMEOUT;
 use super::sign::PayloadSigning;
 use super::store::RemoteStore;
 use crate::verify::EtagKind;
-use crate::{RemoteError, StoreError};
+use crate::{RemoteError, RemoteRequestError, StoreError};
 
 /// Bodies up to this size are buffered, so that their checksum can be sent in a header, which every store understands.
 const SMALL: u64 = 64 << 10;
@@ -55,11 +55,12 @@ pub async fn put(
     trailing: bool,
 ) -> Result<Parts, StoreError> {
     let (payload, sent) = payload(body, trailing, &mut outgoing).await?;
-    Ok(send(store, &outgoing, payload, sent).await?.0)
+    let response = store.send(&outgoing, payload, RESPONSE_TIMEOUT).await;
+    Ok(verify(store, response, sent).await?.0)
 }
 
-/// Like [`put`], without the checksum headers and trailers that some stores reject. A body of up to [`BUFFERED_MAX`]
-/// bytes gets a `Content-MD5`. Also returns the digests of the body.
+/// Like [`put`], for background work, and without the checksum headers and trailers that some stores reject. A body of
+/// up to [`BUFFERED_MAX`] bytes gets a `Content-MD5`. Also returns the digests of the body.
 pub(super) async fn put_plain(
     store: &RemoteStore,
     mut outgoing: OutgoingRequest,
@@ -73,19 +74,16 @@ pub(super) async fn put_plain(
         }
         false => payload(body, false, &mut outgoing).await?,
     };
-    send(store, &outgoing, payload, sent).await
+    let response = store.send_in_background(outgoing, payload).await;
+    verify(store, response, sent).await
 }
 
-async fn send(
+async fn verify(
     store: &RemoteStore,
-    outgoing: &OutgoingRequest,
-    payload: RequestPayload,
+    response: Result<RemoteResponse, RemoteRequestError>,
     sent: SentBody,
 ) -> Result<(Parts, ReceivedBody), StoreError> {
-    if matches!(payload, RequestPayload::Streamed { .. }) {
-        scheduler::heavy();
-    }
-    let problem = match (store.send(outgoing, payload, RESPONSE_TIMEOUT).await, sent.verdict()) {
+    let problem = match (response, sent.verdict()) {
         // A bad body explains a failure better than the remote's response does.
         (_, Some(Err(error))) => return Err(error.into()),
         (Err(error), _) => return Err(error.into()),
@@ -118,6 +116,7 @@ async fn payload(
         }
         return Ok((RequestPayload::Whole(bytes), SentBody::Buffered(received)));
     }
+    scheduler::heavy();
     let progress = StallTimer::default();
     let algorithm = intake.claim.algorithm();
     let plain = intake.len;

@@ -226,7 +226,11 @@ impl Partner {
             scheduler::heavy();
             RequestPayload::unsigned(frame.body, frame.len)
         };
-        let response = self.store.send(&outgoing, payload, limit).await.map_err(of_remote)?;
+        let response = match len {
+            0 => self.store.send(&outgoing, payload, limit).await,
+            _ => self.store.send_in_background(outgoing, payload).await,
+        };
+        let response = response.map_err(of_remote)?;
         accepted(frame::decode_response(&response.document().await?.1))
     }
 

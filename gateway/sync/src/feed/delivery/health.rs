@@ -130,7 +130,7 @@ impl Health {
 
     pub fn failed(&mut self, error: &SendError, attempt: Attempt, probe: bool, now: Duration, random: u64) {
         let was_down = self.is_down();
-        (self.unreachable, self.error) = (error.fault == SendFault::Outage, Some(error.to_string()));
+        (self.unreachable, self.error) = (error.fault.is_outage(), Some(error.to_string()));
         self.failures = self.failures.saturating_add(u32::from(attempt != Attempt::Suspect || self.unreachable));
         self.responds = error.fault == SendFault::Rejected;
         if attempt == Attempt::First {

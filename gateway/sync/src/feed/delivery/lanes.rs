@@ -15,6 +15,11 @@ use super::policy::SendPolicy;
 const STRIKES_MAX: u32 = 5;
 /// A change is also parked when it has failed for this long while others succeed.
 const FAILING_MAX: Duration = Duration::from_secs(30);
+/// The same for a change that only meets overload. A target responds likewise for the keys of a shard that is down,
+/// which must not hold up the backlog for ever.
+const OVERLOADED_MAX: Duration = Duration::from_secs(300);
+/// The delay before a change is offered to an overloaded target again.
+const OVERLOAD_DELAY: Duration = Duration::from_secs(1);
 /// A lane of this length is parked as soon as it is suspect, because it crowds out other keys.
 const CROWDING: usize = 1000;
 /// The delay before the first retry. Each further strike doubles it.
@@ -65,6 +70,41 @@ struct Failures {
     since: Duration,
     /// The target's number of successes at the last failure.
     successes: u64,
+    /// Whether it has met overload, which is no strike.
+    met_overload: bool,
+    /// When it first met overload again although others had succeeded in between.
+    passed_over_at: Option<Duration>,
+}
+
+impl Failures {
+    /// Records a failure that is not due to overload. Returns what was known about the change, the delay before its
+    /// retry, and whether it has failed too often or for too long.
+    fn strike(
+        &mut self,
+        fault: SendFault,
+        health: &Health,
+        sent_at: Duration,
+        now: Duration,
+    ) -> (Attempt, Duration, bool) {
+        let before = self.strikes;
+        let suspect = before > 0 && health.successes() > self.successes || before > 1 && !fault.is_outage();
+        (self.strikes, self.since) = if suspect { (before + 1, self.since) } else { (1, sent_at) };
+        let attempt = match (suspect, before) {
+            (true, _) => Attempt::Suspect,
+            (false, 0) => Attempt::First,
+            (false, _) => Attempt::Repeat,
+        };
+        let overdue = now >= self.since.max(health.changed_at()) + FAILING_MAX;
+        (attempt, BACKOFF.after(self.strikes - 1).delay(), suspect && (self.strikes >= STRIKES_MAX || overdue))
+    }
+
+    /// Like [`strike`](Self::strike), for overload.
+    fn overload(&mut self, health: &Health, now: Duration) -> (Attempt, Duration, bool) {
+        let is_repeat = std::mem::replace(&mut self.met_overload, true) || self.strikes > 0;
+        let is_passed_over = is_repeat && health.successes() > self.successes;
+        let overdue = is_passed_over && now >= *self.passed_over_at.get_or_insert(now) + OVERLOADED_MAX;
+        (if is_repeat { Attempt::Repeat } else { Attempt::First }, OVERLOAD_DELAY, overdue)
+    }
 }
 
 #[derive(Debug, Default)]
@@ -240,24 +280,21 @@ impl Lanes {
             return Verdict::Retry(Attempt::Repeat);
         };
         let (sent_at, failures) = (lane.sent_at.take().unwrap_or(now), &mut lane.failures);
-        let before = failures.strikes;
-        let suspect = before > 0 && health.successes() > failures.successes || before > 1 && fault != SendFault::Outage;
+        let (attempt, delay, exhausted) = match fault {
+            SendFault::Overload => failures.overload(health, now),
+            _ => failures.strike(fault, health, sent_at, now),
+        };
         failures.successes = health.successes();
-        (failures.strikes, failures.since) = if suspect { (before + 1, failures.since) } else { (1, sent_at) };
-        let overdue = now >= failures.since.max(health.changed_at()) + FAILING_MAX;
-        let hopeless = suspect && (failures.strikes >= STRIKES_MAX || overdue || lane.queue.len() >= CROWDING);
+        let suspect = attempt == Attempt::Suspect;
+        let hopeless = exhausted || suspect && lane.queue.len() >= CROWDING;
         if hopeless || fault == SendFault::Change || lane.queue.front().is_some_and(|first| first.parked.is_some()) {
             let queue = self.lanes.remove(key).unwrap_or_default().queue;
             self.parked -= count_parked(&queue);
             return Verdict::Park(queue);
         }
         let waiting = if suspect { &mut self.suspects } else { &mut self.repeats };
-        waiting.insert((now + BACKOFF.after(failures.strikes - 1).delay(), key.clone()));
-        Verdict::Retry(match (suspect, before) {
-            (true, _) => Attempt::Suspect,
-            (false, 0) => Attempt::First,
-            (false, _) => Attempt::Repeat,
-        })
+        waiting.insert((now + delay, key.clone()));
+        Verdict::Retry(attempt)
     }
 
     /// Removes the resumed lanes that are empty.

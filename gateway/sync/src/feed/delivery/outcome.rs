@@ -20,12 +20,21 @@ pub enum SendReceipt {
 pub enum SendFault {
     /// The target takes nothing at present, so the failure says nothing about the changes.
     Outage,
+    /// Like `Outage`, if the target is overloaded. It then takes some changes and refuses others by chance.
+    Overload,
     /// The target has refused. Only other sends can tell whether it refuses everything.
     Rejected,
     /// Like `Rejected`, if there was no response.
     Unanswered,
     /// This change cannot be sent, which says nothing about the target.
     Change,
+}
+
+impl SendFault {
+    /// Whether the failure is independent of the changes.
+    pub fn is_outage(self) -> bool {
+        matches!(self, Self::Outage | Self::Overload)
+    }
 }
 
 /// A failed send.

@@ -168,6 +168,10 @@ fn store_fault(error: &StoreError) -> SendFault {
         // A policy or a quota can refuse some keys or all of them.
         StoreError::Remote(RemoteRequestError::Rejected(_)) => SendFault::Rejected,
         StoreError::Remote(RemoteRequestError::Failed(RemoteError::Timeout)) => SendFault::Unanswered,
+        // The last two were not even sent.
+        StoreError::Remote(RemoteRequestError::Failed(
+            RemoteError::SlowDown(_) | RemoteError::BreakerOpen | RemoteError::Busy,
+        )) => SendFault::Overload,
         StoreError::Remote(RemoteRequestError::Failed(_)) | StoreError::Sdk { .. } | StoreError::Cancelled => {
             SendFault::Outage
         }
@@ -229,7 +233,8 @@ mod tests {
             (rejected(S3ErrorCode::AccessDenied), SendFault::Rejected),
             (PartnerRefusal::Replica(ReplicaRefusal::Unannounced).into(), SendFault::Outage),
             (RemoteError::Status(StatusCode::INSUFFICIENT_STORAGE).into(), SendFault::Outage),
-            (RemoteError::BreakerOpen.into(), SendFault::Outage),
+            (RemoteError::SlowDown(StatusCode::SERVICE_UNAVAILABLE).into(), SendFault::Overload),
+            (RemoteError::BreakerOpen.into(), SendFault::Overload),
             (ReplicationError::AwaitsSettings, SendFault::Outage),
         ] {
             let error = SendError::from(error);

@@ -103,7 +103,8 @@ impl Shard {
 }
 
 /// The receiver rejects keys that start with `bad` and hangs on those that start with `slow`, until it is mended.
-/// Until then, keys that start with `sealed` cannot be sent. Those that start with `gone` need no call.
+/// Until then, keys that start with `sealed` cannot be sent. Those that start with `gone` need no call, and
+/// those that start with `busy` meet overload.
 #[derive(Default)]
 pub struct Receiver {
     /// The result of every call during an outage.
@@ -143,6 +144,7 @@ impl Receiver {
             _ if has("gone") => Ok(SendReceipt::Unneeded),
             Some(error) => Err(error.into()),
             None if has("slow") => Err(TargetError::TimedOut.into()),
+            None if has("busy") => Err(SendError::new(SendFault::Overload, "slow down".to_owned())),
             None if has("bad") => Err(TargetError::Rejected("status 400".to_owned()).into()),
             None => Ok(SendReceipt::Confirmed),
         };

@@ -141,7 +141,7 @@ impl Window {
     fn fail(&mut self, load: Load, error: &SendError, now: Duration, random: u64) -> (Attempt, Option<ObjectKey>) {
         // A success earns every change that was then in the window one attempt, however many of them fail. Otherwise a
         // long run of bad events would be tried at the pace of probes.
-        let earned = error.fault != SendFault::Outage
+        let earned = !error.fault.is_outage()
             && matches!(&load, Load::Changes(sent) if sent.iter().all(|it| it.id.index <= self.read_at_success));
         let mut parked = None;
         let attempt = match load {

@@ -50,6 +50,19 @@ fn an_outage_parks_nothing_although_some_changes_need_no_call_and_ends_quickly()
 }
 
 #[test]
+fn overload_parks_a_key_only_after_others_have_passed_it_for_five_minutes() {
+    let mut world = World::replicating(1);
+    world.write(&["busy"]);
+    for second in 0..310 {
+        assert!(second > 300 || world.shard.parked.is_empty(), "parked after {second} s");
+        world.write(&["good"]);
+        world.run_ms(1000);
+    }
+    assert_eq!((errors(&world), world.receiver.owed("good")), (vec!["slow down"], 0));
+    assert!(attempts(&world, "busy").len() < 320);
+}
+
+#[test]
 fn a_long_transfer_is_parked_while_it_runs_once_and_is_unparked_when_it_ends() {
     let mut world = World::replicating(1);
     world.write(&["huge"]);
