@@ -49,8 +49,8 @@ pub trait Net: Send + Sync + 'static {
 }
 
 /// TCP with `TCP_NODELAY`. Dropping an outgoing connection discards its unsent data, so that an abandoned write cannot
-/// arrive after a network partition heals. The peer may therefore never see the close, and starts keepalive probes
-/// after a minute.
+/// arrive after a network partition heals. The peer may therefore never see the close, so both ends start keepalive
+/// probes after a minute.
 pub struct TcpNet;
 
 /// Like [`TcpNet`], for connections to external systems. Operators configure their host names, which can resolve to
@@ -124,6 +124,7 @@ pub(super) mod tcp {
         let stream = TcpStream::connect(addresses).await?;
         stream.set_nodelay(true)?;
         stream.set_zero_linger()?;
+        SockRef::from(&stream).set_tcp_keepalive(&alive())?;
         Ok(Box::new(stream))
     }
 
