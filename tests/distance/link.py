@@ -13,7 +13,7 @@ from harness import lab
 
 # A server that listens on NEAR is reached over the link at FAR.
 NEAR, FAR = "198.51.100.1", "198.51.100.2"
-# Jumbo frames keep the work of this program small. With larger ones, the kernel's receive window can stay at one packet.
+# Jumbo frames keep the work of this program small. With larger ones, the receive window can stay at one packet.
 MTU = 9000
 # `TUNSETIFF` of if_tun.h, and its flags for bare IP packets.
 SET_INTERFACE, BARE_PACKETS = 0x400454CA, 0x1001

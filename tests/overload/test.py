@@ -231,7 +231,7 @@ def cold_delete(store: Holdfast) -> None:
 
 
 def replication(store: Holdfast) -> None:
-    """Five objects are replicated to a site whose disks need 50 seconds for them, so that each upload seems to stall."""
+    """Five objects are replicated to a site whose disks need 50 seconds for them, so each upload seems to stall."""
     folder = store.machines[0].folder.parent
     west = Holdfast(store.binary, folder)
     with west.running():
