@@ -3,10 +3,16 @@
 
 use std::time::Duration;
 
+use http::{Method, StatusCode};
+use tempfile::TempDir;
+
 use super::Measured;
 use super::load::{Case, Kind};
+use super::peers::own::OwnStore;
+use super::peers::setup::{Certificate, Layout, Security, User};
 use super::subject::Subject;
-use crate::cluster::{CHANGE_WITHIN, Cluster, Options, READY_WITHIN};
+use crate::client::raw::{Call, expect};
+use crate::cluster::{CHANGE_WITHIN, Cluster, Options, READY_WITHIN, binary};
 
 const KIB: u64 = 1 << 10;
 const MIB: u64 = 1 << 20;
@@ -38,17 +44,63 @@ const LARGE_STEPS: [Step; 6] = [
     (Kind::Get, 8 * MIB, 4, 40),
     (Kind::Parts, 8 * MIB, 10, 40),
 ];
+/// Steps over TLS, for a user whose policy allows them.
+const SECURE_STEPS: [Step; 8] = [
+    (Kind::Create, 4 * KIB, 32, 1000),
+    (Kind::Head, 4 * KIB, 32, 3000),
+    (Kind::Get, 4 * KIB, 32, 3000),
+    (Kind::Connect, 4 * KIB, 8, 200),
+    (Kind::Put, MIB, 8, 50),
+    (Kind::Get, MIB, 8, 200),
+    (Kind::Get, 8 * MIB, 4, 20),
+    (Kind::Parts, 8 * MIB, 10, 20),
+];
+const DEFAULT_ENCRYPTION: &str = "<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault>\
+    <SSEAlgorithm>AES256</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>";
 
-/// Sends the load to three nodes, first with copies and then with erasure coding, and stops them gracefully, because
-/// a process writes its profile when it exits.
-pub async fn run(mut options: Options) -> Measured<()> {
+pub async fn run(options: Options) -> Measured<()> {
+    train_plain(options.clone()).await?;
+    train_secure(options).await
+}
+
+/// Sends the root key's load over HTTP, first with copies and then with erasure coding.
+async fn train_plain(mut options: Options) -> Measured<()> {
     options.env.push(("HOLDFAST_ERASURE_DELAY".to_owned(), "0".to_owned()));
-    let mut cluster = Cluster::start_with(options).await?;
+    let cluster = Cluster::start_with(options).await?;
     let mut subject = Subject::of(&cluster, 8 * MIB);
     subject.make_buckets().await?;
+
     take_steps(&mut subject, SMALL_STEPS.iter().chain(&LARGE_STEPS)).await?;
     cluster.turn_erasure_on("2+1", 3 * CHANGE_WITHIN).await?;
     take_steps(&mut subject, &LARGE_STEPS).await?;
+
+    stop(cluster).await
+}
+
+/// Sends a user's load to nodes that use TLS with clients and peers, first without encryption at rest and then with it.
+async fn train_secure(options: Options) -> Measured<()> {
+    let scratch = TempDir::with_prefix("holdfast-training-")?;
+    let certificate = Certificate::issue(&scratch.path().join("certs"), None)?;
+    let user = User::default();
+    let security = Security { certificate: Some(&certificate), user: Some(&user) };
+    let store = OwnStore::start(binary::find()?, options, Layout::STANDARD, true, security).await?;
+
+    let mut subject = store.subject(8 * MIB);
+    subject.target.net = security.net();
+    subject.make_buckets().await?;
+    let mut root = subject.target.client(0, STEP_WITHIN);
+    subject.target.keys = user.keys.clone();
+
+    take_steps(&mut subject, &SECURE_STEPS).await?;
+    let encrypt = Call::bucket(Method::PUT, &subject.target.bucket).query("encryption", "").body(DEFAULT_ENCRYPTION);
+    expect(&mut root, encrypt, StatusCode::OK).await?;
+    take_steps(&mut subject, &SECURE_STEPS).await?;
+
+    stop(store.into_cluster()).await
+}
+
+/// Stops the nodes gracefully, because a process writes its profile when it exits.
+async fn stop(mut cluster: Cluster) -> Measured<()> {
     for at in 0..cluster.len() {
         let ended = cluster.node(at).terminate(READY_WITHIN).await?;
         if !ended.success() {

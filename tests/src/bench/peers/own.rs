@@ -66,6 +66,10 @@ impl OwnStore {
         subject
     }
 
+    pub fn into_cluster(self) -> Cluster {
+        self.cluster
+    }
+
     pub fn data_directories(&self) -> Vec<PathBuf> {
         self.cluster.nodes().map(|node| node.data.clone()).collect()
     }
