@@ -22,6 +22,20 @@ pub const PREVIOUS_BASELINE: u8 = BASELINE - 1;
 /// The release to which a cluster can be rolled back until it is finalized.
 pub const PREVIOUS_RELEASE: &str = "0.3.0";
 
+/// Marks code that only peers of this protocol version or an earlier one need. It stops compiling once the handshake
+/// refuses them, so the next release deletes the code. It can stand wherever an item or a statement can.
+///
+/// Code that reads stored data never expires, and has no marker.
+#[macro_export]
+macro_rules! needed_for_protocol {
+    ($last:literal) => {
+        const _: () = assert!(
+            $crate::format::BASELINE <= $last,
+            concat!("no peer speaks protocol ", $last, " any more: delete this fallback")
+        );
+    };
+}
+
 /// The path that takes the cluster's format, and returns a [`FormatReport`] once the node has adopted it. Releases
 /// before format 5 do not know it.
 pub const FORMAT_REPORT: &str = "/format";

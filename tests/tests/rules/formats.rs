@@ -15,7 +15,7 @@ const RELEASE_NAMES: [&str; 6] =
 const RELEASE_CALLS: [&str; 2] = ["format.newest()", "format.founding()"];
 
 /// The only lines that may have such a name, by their file and their beginning.
-const ALLOWED: [(&str, &str); 8] = [
+const ALLOWED: [(&str, &str); 9] = [
     ("wire/src/handshake.rs", "pub const VERSION:"),
     ("wire/src/handshake.rs", "Self { key: secret.into(), other: None, versions: ProtocolVersions::new(VERSION) }"),
     ("wire/src/format.rs", "use crate::handshake::VERSION;"),
@@ -23,6 +23,8 @@ const ALLOWED: [(&str, &str); 8] = [
     ("wire/src/format.rs", "pub const BASELINE:"),
     ("wire/src/format.rs", "pub const PREVIOUS_BASELINE:"),
     ("wire/src/format.rs", "pub const PREVIOUS_RELEASE:"),
+    // `needed_for_protocol!` is checked by the compiler, and computes nothing.
+    ("wire/src/format.rs", "$crate::format::BASELINE <= $last,"),
     // A replica stops at an entry of a later format, and applies nothing of it.
     ("replica/src/index/command.rs", "const FORMAT_VERSIONS:"),
 ];
