@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::configuration::{BucketChange, Document};
-use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BucketName, GroupId};
 use holdfast_wire::placement::Placement;
 use holdfast_wire::remote::{RemoteBucket, Remotes};
@@ -209,18 +208,13 @@ impl Router {
         let core = &self.core;
         let call = |link, _, within| async move {
             let request = Request::Root(RootRequest::ConfirmBucket { name: name.clone() });
-            match core.call(&link, request, Body::empty(), within).await {
-                Ok((response, ..)) => Ok(Some(response)),
-                // A release that does not know the request completes interrupted changes only in the background.
-                Err(CallError::Malformed { .. }) => Ok(None),
-                Err(error) => Err(error),
-            }
+            core.call(&link, request, Body::empty(), within).await.map(|(response, ..)| response)
         };
         let confirmed = core.follow_leader(core.to_root_leader(), call).await;
         match confirmed.map_err(|error| core.route_error(error))?.response {
-            Some(Response::Bucket(_)) | None => Ok(()),
-            Some(Response::RootRefused(RootRefusal::NoSuchBucket)) => Err(RouteError::NoSuchBucket),
-            Some(other) => Err(core.unexpected_response(&other)),
+            Response::Bucket(_) => Ok(()),
+            Response::RootRefused(RootRefusal::NoSuchBucket) => Err(RouteError::NoSuchBucket),
+            other => Err(core.unexpected_response(&other)),
         }
     }
 }

@@ -3,7 +3,6 @@
 use holdfast_gateway_iam::policy::{Policy, PolicyKind};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::{BucketChange, Document};
-use holdfast_wire::error::CallError;
 use holdfast_wire::id::RequestId;
 use holdfast_wire::request::{RootRefusal, RootRequest};
 
@@ -57,14 +56,10 @@ async fn replace(admin: &Admin, read: &Bucket, policy: Option<String>) -> Result
         name: read.name.clone(),
         kind: Document::Policy,
         from: before.map(str::to_owned),
-        to: policy.clone(),
+        to: policy,
     };
     match admin.bucket_request(name, request).await {
         Err(AdminError::Operation(OperationError::Refused(RootRefusal::Changed))) => Ok(None),
-        // The leader of the root group runs a release that does not support this request.
-        Err(AdminError::Operation(OperationError::Call { error: CallError::Malformed { .. }, .. })) => {
-            admin.change_bucket(name, BucketChange::Document(Document::Policy, policy)).await.map(|_| Some(true))
-        }
         answer => answer.map(|_| Some(true)),
     }
 }
