@@ -59,7 +59,7 @@ impl SignInTurns for SharedSignIns {
                         return SignInTurn::Unknown;
                     }
                 }
-                None if Instant::now() < self.wait_until && !self.is_cluster_older(credential).await => {}
+                None if Instant::now() < self.wait_until => {}
                 None => return SignInTurn::Unknown,
             }
             sleep(POLL_INTERVAL).await;
@@ -83,11 +83,6 @@ impl SharedSignIns {
         }
         let first = responses.iter().filter(|(_, state)| state.is_ok()).map(|(node, _)| *node).min()?;
         self.ask(first, SignInRequest { credential, step: SignInStep::Begin }).await.ok()
-    }
-
-    async fn is_cluster_older(&self, credential: CredentialHash) -> bool {
-        let responses = self.ask_voters(credential, SignInStep::Query).await;
-        responses.iter().any(|(_, state)| matches!(state, Err(CallError::Malformed { .. })))
     }
 
     async fn ask_voters(

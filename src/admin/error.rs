@@ -107,7 +107,6 @@ fn operation_status(error: &OperationError) -> StatusCode {
         | OperationError::Refused(_)
         | OperationError::RemovalRisk(_)
         | OperationError::NoHome(_)
-        | OperationError::OlderLeader
         | OperationError::Write(_)
         | OperationError::NoCopy { .. }
         | OperationError::FaultsOff(_) => StatusCode::CONFLICT,

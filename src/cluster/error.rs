@@ -28,11 +28,6 @@ pub enum OperationError {
     RemovalRisk(#[from] RemovalRisk),
     #[error(transparent)]
     NoHome(NoHome),
-    #[error(
-        "the root group's leader runs an older release, which cannot check zones and free space: upgrade all nodes \
-         first"
-    )]
-    OlderLeader,
     #[error("group {group}: {error}")]
     Call { group: GroupId, error: CallError },
     #[error("node {0} does not allow fault injection: it was started without --enable-faults")]

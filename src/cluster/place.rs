@@ -26,24 +26,20 @@ impl Cluster {
         self.require_quorum(GroupId::ROOT)?;
         let request = &PlacementRequest { request: RequestId(self.random.next_u128()), change, shared_zones };
         let ask = |leader: Arc<NodeLink>, within| async move {
-            match self.call_node(leader.node, PLACE, request, within).await {
-                Err(CallError::Malformed { .. }) => Ok(Err(leader.node)),
-                answer => answer.map(Ok),
-            }
+            self.call_node::<_, Result<(), PlacementRefusal>>(leader.node, PLACE, request, within).await
         };
         let began = Instant::now();
         loop {
             let asked = self.router.at_leader(GroupId::ROOT, WRITE_TIMEOUT, began + WRITE_TIMEOUT, ask).await;
             return match asked.map_err(|error| OperationError::of(GroupId::ROOT, error))? {
-                Ok(Ok(())) => Ok(()),
-                Ok(Err(PlacementRefusal::Root(refusal))) => Err(OperationError::Refused(refusal)),
+                Ok(()) => Ok(()),
+                Err(PlacementRefusal::Root(refusal)) => Err(OperationError::Refused(refusal)),
                 // A node that has just joined looks down until its first heartbeat arrives.
-                Ok(Err(PlacementRefusal::NoHome(no))) if !no.down.is_empty() && began.elapsed() < READ_TIMEOUT => {
+                Err(PlacementRefusal::NoHome(no)) if !no.down.is_empty() && began.elapsed() < READ_TIMEOUT => {
                     sleep(RETRY_DELAY).await;
                     continue;
                 }
-                Ok(Err(PlacementRefusal::NoHome(refusal))) => Err(OperationError::NoHome(refusal)),
-                Err(older) => self.place_through_older(older, request).await,
+                Err(PlacementRefusal::NoHome(refusal)) => Err(OperationError::NoHome(refusal)),
             };
         }
     }
@@ -69,47 +65,6 @@ impl Cluster {
         let locations = Locations::new(domains.iter().map(|(node, it)| (*node, it.zone.as_str(), it.machine.as_str())));
         let Some(group) = crowded_shard(view.layout(), &locations) else { return Ok(()) };
         Err(OperationError::NoHome(NoHome { group, obstacle: PlacementObstacle::Zones, bytes: 0, down: Vec::new() }))
-    }
-
-    /// A root leader of the previous release checks neither zones nor space. It gets the command during a rolling
-    /// upgrade only if the cluster has no zones, or the operator accepts that they are shared.
-    async fn place_through_older(&self, leader: NodeId, request: &PlacementRequest) -> Result<(), OperationError> {
-        let view = self.known_view()?;
-        let layout = view.layout();
-        let leaving = match &request.change {
-            PlacementChange::Drain(nodes) => &nodes[..],
-            PlacementChange::Remove(node) => std::slice::from_ref(node),
-            PlacementChange::ErasureOn => &[],
-            PlacementChange::Replicas(_) => return Err(OperationError::OlderLeader),
-        };
-        let votes = |node: &NodeId| layout.map.groups.iter().any(|place| place.voters.contains(node));
-        let chooses = leaving.is_empty() || leaving.iter().any(votes);
-        if chooses && request.shared_zones == SharedZones::Refused {
-            let plan = self.call_node::<_, Balance>(leader, BALANCE, &None::<bool>, READ_TIMEOUT).await;
-            let nodes = plan.map_err(|error| OperationError::of(GroupId::ROOT, error))?.nodes;
-            if nodes.first().is_none_or(|first| nodes.iter().any(|node| node.zone != first.zone)) {
-                return Err(OperationError::OlderLeader);
-            }
-        }
-        // That leader prefers a node without votes, even one that is down.
-        let is_down = |node: NodeId| view.alive(node, Instant::now()).is_none();
-        let mut spare = layout.nodes.iter().map(|node| node.id).filter(|node| !votes(node));
-        if leaving.iter().any(|node| votes(node) && !is_down(*node))
-            && spare.any(|node| is_down(node) && !layout.draining.contains(&node) && !leaving.contains(&node))
-        {
-            return Err(OperationError::OlderLeader);
-        }
-        let id = || RequestId(self.random.next_u128());
-        let drain = |node: &NodeId| RootRequest::DrainNode { request: id(), node: *node, drain: true };
-        let commands = match request.change {
-            PlacementChange::Remove(node) => vec![RootRequest::RemoveNode { request: id(), node }],
-            PlacementChange::ErasureOn => vec![RootRequest::SetErasure { request: id(), enabled: true }],
-            PlacementChange::Drain(_) | PlacementChange::Replicas(_) => leaving.iter().map(drain).collect(),
-        };
-        for command in commands {
-            self.change_root(command).await?;
-        }
-        Ok(())
     }
 
     /// Sends the root group a request whose only result is success or a refusal.

@@ -15,12 +15,9 @@ const SWITCH_ATTEMPT: Duration = Duration::from_secs(1);
 
 impl Router {
     pub async fn erasure(&self) -> Result<ErasureSetting, CallError> {
-        match self.read_switch(RootRequest::Erasure).await {
-            Ok(Response::Erasure(setting)) => Ok(setting),
-            Ok(_) => Err(unexpected_response()),
-            // A release that does not know the request has no erasure coding.
-            Err(CallError::Malformed { .. }) => Ok(ErasureSetting::default()),
-            Err(error) => Err(error),
+        match self.read_switch(RootRequest::Erasure).await? {
+            Response::Erasure(setting) => Ok(setting),
+            _ => Err(unexpected_response()),
         }
     }
 

@@ -37,7 +37,7 @@ pub struct InventoryQuery {
     group: GroupId,
     /// The [`digest`] of the buckets that the shard should have.
     expected: u64,
-    /// The first and last ID of the buckets in question. Release 0.2.0 ignores it, and reports all.
+    /// The first and last ID of the buckets in question.
     ids: TrailingField<(BucketId, BucketId)>,
 }
 
@@ -163,11 +163,7 @@ async fn ask_shard(member: &Member, query: InventoryQuery, deadline: Instant) ->
         if leader.local {
             return inventory(member, query);
         }
-        match member.ask_peer(leader.node, INVENTORY, &query, within).await {
-            // An older release does not know the path, and gets everything again.
-            Err(CallError::Malformed { .. }) => Ok(ShardInventory { epoch: None, buckets: Some(BTreeSet::new()) }),
-            response => response,
-        }
+        member.ask_peer(leader.node, INVENTORY, &query, within).await
     };
     let found = member.router().at_leader(group, ATTEMPT_TIMEOUT, deadline, ask).await;
     found.map_err(|error| CallError::unavailable(format!("group {group}: {error}")))

@@ -15,7 +15,7 @@ use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, NodeId};
 use tokio::time::Instant;
 
-use super::fetch::{BlobQuery, INTACT_FORM_PATH, INTACT_PATH};
+use super::fetch::BlobQuery;
 use super::pending::spot_check;
 use super::wanted::RepairOutcome;
 use super::{Custody, share};
@@ -67,17 +67,17 @@ impl BlobSurvey {
     }
 }
 
-/// Judges a blob that this node has failed to fetch or rebuild. `coded` tells that the shard may have fragments.
-pub async fn judge(custody: &Custody, group: &RaftGroup, blob: BlobId, coded: bool) -> RepairOutcome {
-    verdict(custody, group, blob, coded).await.unwrap_or(RepairOutcome::Failed)
+/// Judges a blob that this node has failed to fetch or rebuild.
+pub async fn judge(custody: &Custody, group: &RaftGroup, blob: BlobId, _coded: bool) -> RepairOutcome {
+    verdict(custody, group, blob).await.unwrap_or(RepairOutcome::Failed)
 }
 
 /// `None` unless the blob is known to be unreadable.
-async fn verdict(custody: &Custody, group: &RaftGroup, blob: BlobId, coded: bool) -> Option<RepairOutcome> {
+async fn verdict(custody: &Custody, group: &RaftGroup, blob: BlobId) -> Option<RepairOutcome> {
     let (member, query) = (&custody.member, BlobQuery { group: group.id(), blob });
     let row = || group.index().reader().blob_row(blob).ok()?.filter(|row| row.references > 0);
     let (before, read_time) = ((row()?.k, group.membership()), Duration::from_secs(row()?.len / READ_RATE));
-    let survey = survey(custody, group, query, coded, EXAMINE_TIMEOUT + read_time).await?;
+    let survey = survey(custody, group, query, EXAMINE_TIMEOUT + read_time).await?;
     // The others may have deleted, recoded or moved the blob by an entry that this replica has yet to apply.
     group.confirm(Instant::now() + READ_INDEX_TIMEOUT).await.ok()?;
     let (membership, layout) = (group.membership(), member.layout());
@@ -105,13 +105,7 @@ async fn verdict(custody: &Custody, group: &RaftGroup, blob: BlobId, coded: bool
 
 /// Asks the live nodes, members first, and the removed ones. Returns `None` as soon as the responses rebuild the blob,
 /// or if too few voters are alive for a verdict.
-async fn survey(
-    custody: &Custody,
-    group: &RaftGroup,
-    query: BlobQuery,
-    coded: bool,
-    timeout: Duration,
-) -> Option<BlobSurvey> {
+async fn survey(custody: &Custody, group: &RaftGroup, query: BlobQuery, timeout: Duration) -> Option<BlobSurvey> {
     let (member, membership, layout) = (&custody.member, group.membership(), custody.member.layout());
     let is_listed = |node: NodeId| layout.nodes.iter().any(|listed| listed.id == node);
     let mut nodes = member.peers().known();
@@ -127,7 +121,7 @@ async fn survey(
             true => examine(custody, query).await,
             false => {
                 let timeout = if is_listed(node) { timeout } else { REMOVED_TIMEOUT };
-                ask(custody, node, query, coded, timeout).await
+                member.ask_peer(node, EXAMINE, &query, timeout).await
             }
         };
         match file {
@@ -143,28 +137,9 @@ async fn survey(
     Some(survey)
 }
 
-async fn ask(
-    custody: &Custody,
-    node: NodeId,
-    query: BlobQuery,
-    coded: bool,
-    timeout: Duration,
-) -> Result<BlobFileState, CallError> {
-    let member = &custody.member;
-    // Older releases report only intact files, and those before erasure coding only copies.
-    let intact: Option<BlobForm> = match member.ask_peer(node, EXAMINE, &query, timeout).await {
-        Err(CallError::Malformed { .. }) if coded => member.ask_peer(node, INTACT_FORM_PATH, &query, timeout).await?,
-        Err(CallError::Malformed { .. }) => {
-            member.ask_peer::<_, bool>(node, INTACT_PATH, &query, timeout).await?.then_some(BlobForm::Copy)
-        }
-        response => return response,
-    };
-    Ok(intact.map_or(BlobFileState::Unknown, BlobFileState::Intact))
-}
-
 /// Handles [`EXAMINE`].
 pub async fn examine(custody: &Custody, BlobQuery { group, blob }: BlobQuery) -> Result<BlobFileState, CallError> {
-    // A file that is being written would count as a malformed request, which the caller takes for an older release.
+    // A file that is being written would count as a malformed request, which a caller of 0.3.0 takes for an older release.
     Box::pin(custody.blobs.inherit_intact(group, blob)).await.map_err(CallError::unavailable)?;
     let file = custody.blobs.examine(group, blob).await?;
 

@@ -165,10 +165,7 @@ pub(super) async fn ask(custody: &Custody, member: NodeId, demand: Demand) -> Op
     if member == custody.member.id() {
         return respond(custody, demand).await.ok();
     }
-    match custody.member.ask_peer(member, VERIFY, &demand, TIMEOUT).await {
-        Err(CallError::Malformed { .. }) => Some(Err(Unverified::OlderRelease)),
-        response => response.ok(),
-    }
+    custody.member.ask_peer(member, VERIFY, &demand, TIMEOUT).await.ok()
 }
 
 /// Handles [`VERIFY`].

@@ -110,7 +110,7 @@ async fn observe(cluster: &Cluster) -> Result<(ClusterStatus, StorageSample), Op
 fn refusal(error: OperationError) -> AdminError {
     match error {
         OperationError::NoHome(refusal) => AdminError::conflict(refusal),
-        OperationError::Refused(_) | OperationError::OlderLeader => AdminError::conflict(error.to_string()),
+        OperationError::Refused(_) => AdminError::conflict(error.to_string()),
         error => error.into(),
     }
 }

@@ -136,7 +136,7 @@ fn obstacles(reports: &[NodeReport<'_>], format: u8) -> Vec<String> {
                 callers.extend(report.older_callers.iter().map(ToString::to_string));
                 gateways.extend(&report.older_gateways);
             }
-            Ok(_) | Err(CallError::Malformed { .. }) => obstacles.push(format!("node {name} runs an older release")),
+            Ok(_) => obstacles.push(format!("node {name} runs an older release")),
             Err(error) => obstacles.push(format!("node {name} is down ({error})")),
         }
     }
@@ -263,7 +263,7 @@ mod tests {
 
     #[test]
     fn every_older_process_and_every_silent_node_is_named() {
-        let older = Err(CallError::Malformed { reason: "no such path: /format".to_owned() });
+        let older = upgraded(&[], &[]).map(|report| FormatReport { newest: BASELINE, ..report });
         let down = CallError::Unreachable { reason: "connection refused".to_owned() };
         assert_eq!(
             obstacles_of([upgraded(&["10.0.0.9"], &["g1 (0.0.0.0:9000)"]), older, Err(down.clone())]),

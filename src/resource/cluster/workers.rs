@@ -99,8 +99,6 @@ impl NodeWorkers {
     fn of(node: String, response: Result<Vec<WorkerStatus>, CallError>) -> Self {
         let (state, error) = match &response {
             Ok(_) => (WorkersAvailability::Up, None),
-            // That is how a node refuses a path that it does not know.
-            Err(CallError::Malformed { .. }) => (WorkersAvailability::OlderRelease, Some(OLDER_RELEASE.to_owned())),
             Err(error) => (WorkersAvailability::Down, Some(format!("is down: {error}"))),
         };
         Self { node, state, error, workers: response.unwrap_or_default().into_iter().map(Into::into).collect() }
@@ -198,7 +196,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_text_shows_last_errors_and_tells_an_older_node_from_one_that_is_down() {
+    fn the_text_shows_last_errors_and_names_a_node_that_is_down() {
         let gc = WorkerStatus {
             name: "gc".to_owned(),
             busy: true,
@@ -211,14 +209,13 @@ mod tests {
         };
         let nodes = vec![
             NodeWorkers::of("n1".to_owned(), Ok(vec![gc])),
-            NodeWorkers::of("n2".to_owned(), Err(CallError::Malformed { reason: "no such path: /workers".to_owned() })),
             NodeWorkers::of("n3".to_owned(), Err(CallError::Unreachable { reason: "refused".to_owned() })),
         ];
         let text = text(&ClusterWorkers { nodes, gateways: Vec::new(), gateways_complete: true });
         let lines: Vec<&str> = text.lines().collect();
         assert_eq!(lines[1].split_whitespace().collect::<Vec<_>>().join(" "), "n1 gc busy 14 s ago 15 s - 3 group 2");
         assert_eq!(lines[3], "n1 gc: last error 5 min ago: group 1: no quorum");
-        assert!(lines[4].starts_with("n2 runs an older release") && lines[5].starts_with("n3 is down"), "{text}");
+        assert!(lines[4].starts_with("n3 is down"), "{text}");
     }
 
     #[test]

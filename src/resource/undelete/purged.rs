@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use futures::future::join_all;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::deleted::{PURGED, PurgeGap, PurgeReport, PurgedKeys, PurgedQuery};
-use holdfast_wire::error::CallError;
 use holdfast_wire::history::HistoryWindow;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -103,8 +102,6 @@ pub(super) async fn find(admin: &Admin, bucket: &Bucket, prefix: &str) -> Result
                     *shortest = gap.min(*shortest);
                 }
             }
-            // An older release notes no purges.
-            Err(CallError::Malformed { reason }) if reason.starts_with("no such path") => {}
             Err(error) if leaders.contains(&node) => {
                 let reason = format!("node {node} has not reported whether objects were purged early: {error}");
                 return Err(OperationError::Unanswered(reason).into());

@@ -13,7 +13,6 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use holdfast_cluster::worker::{Activity, Next, Worker};
-use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::DurableMark;
 use holdfast_wire::id::{GroupId, NodeId};
 use tokio::time::Instant;
@@ -73,12 +72,7 @@ impl RollbackCheck {
             .iter()
             .map(|(_, to)| member.client().question::<_, Vec<DurableMark>>(to, MARKS, &own, REQUEST_TIMEOUT));
         for ((peer, _), answer) in targets.iter().zip(join_all(asked).await) {
-            let marks = match answer {
-                Ok(marks) => marks,
-                // An older release keeps no marks.
-                Err(CallError::Malformed { .. }) => Vec::new(),
-                Err(_) => continue,
-            };
+            let Ok(marks) = answer else { continue };
             // No group is started or left while its state is read.
             let _unchanged = self.hosted.changing.lock().await;
             for seen in marks {

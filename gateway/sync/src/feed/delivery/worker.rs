@@ -8,7 +8,6 @@ use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use holdfast_cluster::worker::{Activity, Next, Worker};
-use holdfast_wire::error::CallError;
 use holdfast_wire::feed::{Assignment, ReaderRef, SenderId};
 use holdfast_wire::id::NodeId;
 use tokio::task::{AbortHandle, JoinSet};
@@ -19,8 +18,6 @@ use super::{Delivery, sender};
 /// How long a node may hold a claim. It is also the longest time for which a dead connection goes unnoticed.
 const CLAIM_WAIT: Duration = Duration::from_secs(5);
 const CLAIM_RETRY_DELAY: Duration = Duration::from_millis(500);
-/// The delay before a node whose release has no feeds is asked again.
-const OLD_NODE_DELAY: Duration = Duration::from_secs(10);
 /// The interval between checks for nodes that have come up.
 const NODES_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -134,6 +131,6 @@ async fn claim(delivery: Arc<Delivery>, node: NodeId, id: SenderId, activity: Ac
     };
     tracing::debug!(%node, %error, "failed to ask a node for changes to deliver; will retry");
     activity.failed(format_args!("node {node}: {error}"));
-    sleep(if matches!(error, CallError::Malformed { .. }) { OLD_NODE_DELAY } else { CLAIM_RETRY_DELAY }).await;
+    sleep(CLAIM_RETRY_DELAY).await;
     (node, Vec::new())
 }

@@ -2,7 +2,6 @@
 
 use holdfast_cluster::router::RouteError;
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::error::CallError;
 use holdfast_wire::feed::{FeedRequest, FeedResponse};
 use holdfast_wire::id::ObjectKey;
 use holdfast_wire::placement;
@@ -11,8 +10,6 @@ use holdfast_wire::replication::{Era, ReplicationProgress, ShardHistory};
 use super::pending;
 use super::proof::{Loss, Proof};
 use crate::replication::Replicator;
-
-const OLDER_LEADER: &str = "a repair removes nothing at the standby until all nodes of this site are upgraded";
 
 /// A repair of changes that were lost before some time. It must be created after the standby was read.
 pub struct Repair<'a> {
@@ -53,8 +50,6 @@ impl<'a> Repair<'a> {
         let group = router.membership().view().map().shard_of(point).ok_or_else(pending::unreadable)?.group;
         match router.ask_feed(group, &FeedRequest::History { group, bucket: self.bucket.id }).await {
             Ok(FeedResponse::History(history)) => Ok(history),
-            // The shard's leader runs an older release. The repair waits for the upgrade.
-            Err(CallError::Malformed { .. }) => Err(RouteError::SlowDown(OLDER_LEADER.to_owned())),
             _ => Err(pending::unreadable()),
         }
     }
