@@ -136,13 +136,13 @@ impl Cluster {
         RecentSlots::new(end.saturating_sub(count)..end, slots, &running.reports, running.complete)
     }
 
-    /// The live voters of the root group, except those of release 0.2.0, which report no cluster format.
+    /// The live voters of the root group.
     fn traffic_holders(&self) -> Vec<NodeId> {
         let view = self.router.membership().view();
         let now = Instant::now();
 
         let (mut voters, _) = self.key_report_holders();
-        voters.retain(|node| view.alive(*node, now).is_some_and(|heartbeat| heartbeat.cluster_format.is_some()));
+        voters.retain(|node| view.alive(*node, now).is_some());
         voters
     }
 }

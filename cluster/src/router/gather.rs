@@ -13,7 +13,7 @@ use holdfast_fragments::assemble::{self, BlobHolder};
 use holdfast_wire::erasure::Seat;
 use holdfast_wire::error::CallError;
 use holdfast_wire::extents::Extent;
-use holdfast_wire::format::{EXCERPT_FORMAT, GATHER_FORMAT};
+use holdfast_wire::format::EXCERPT_FORMAT;
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use holdfast_wire::request::{GetObject, PlannedRun, Read, ReadPlan, Request, Response};
 use holdfast_wire::service::Body;
@@ -55,11 +55,9 @@ impl RouterCore {
             alive.count() > voters.len() / 2
         };
 
-        let may_gather = form.may_gather
-            && !get.head
-            && view.has_format(GATHER_FORMAT)
-            && view.shard_of(point).is_some_and(reaches_majority);
+        let may_gather = form.may_gather && !get.head && view.shard_of(point).is_some_and(reaches_majority);
 
+        holdfast_wire::needed_for_protocol!(5);
         if form.may_excerpt && view.has_format(EXCERPT_FORMAT) {
             Read::Excerpt { get, may_gather }
         } else if may_gather {

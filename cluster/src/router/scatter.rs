@@ -12,7 +12,6 @@ use holdfast_fragments::direct::{DirectPlan, FALL_BACK, Fallback, PLAN, PlanRequ
 use holdfast_fragments::fanout::{Fanout, FanoutFollower, FollowerRole, UploadForm, UploadSource};
 use holdfast_fragments::progress::NO_LIMIT;
 use holdfast_wire::error::CallError;
-use holdfast_wire::format::GATEWAY_FRAGMENTS_FORMAT;
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use holdfast_wire::service::Body;
 use holdfast_wire::transport::{decode, encode};
@@ -55,7 +54,7 @@ pub(super) struct ScatterRoute {
 impl RouterCore {
     /// Returns `None` if an upload of `len` bytes is to be relayed by a voter.
     pub async fn scatter_route(&self, group: GroupId, len: u64) -> Option<ScatterRoute> {
-        if !is_codable(len) || !self.view().has_format(GATEWAY_FRAGMENTS_FORMAT) {
+        if !is_codable(len) {
             return None;
         }
         let plan = match self.plans.current(group) {

@@ -47,43 +47,34 @@ impl RouterCore {
         shard: &(dyn Fn(&MembershipView) -> Option<GroupId> + Send + Sync),
         bucket: &Bucket,
         ack: Option<AckMode>,
-        (mut request, write, pin): (RequestId, &Write, Option<&ObjectPin>),
+        (request, write, pin): (RequestId, &Write, Option<&ObjectPin>),
         deadline: Instant,
     ) -> Result<RequestOutcome, RouteError> {
         let needs = RequestNeeds::of_write(write, ack.unwrap_or_else(|| bucket.ack()));
-        loop {
-            let lead = LeaderRequest { group: shard, attempt: self.options.attempt, deadline, needs };
-            let build = move |group, deadline_ms| {
-                let (actor, pin) = (TrailingField(Actor::current()), TrailingField(pin.cloned().map(Box::new)));
-                Request::Write(WriteRequest { group, request, ack, deadline_ms, write: write.clone(), actor, pin })
-            };
-            let LeaderResponse { group, response, repeated } = self.lead(lead, &build).await?;
-            let is_repeat = matches!(response, Response::WrittenOnce { is_repeat: TrailingField(Some(true)), .. });
-            let mut position = None;
-            let (mut outcome, ack, unused_blob, is_older) = match response {
-                Response::Written { outcome, ack } => (outcome, ack, false, request.is_of_client()),
-                Response::WrittenOnce { outcome, ack, unused_blob, .. } => (outcome, ack, unused_blob, false),
-                Response::Replicated { outcome, ack, position: end } => {
-                    position = Some(end);
-                    (outcome, ack, false, false)
-                }
-                other => return Err(self.unexpected_response(&other)),
-            };
-            for refusal in outcome.refusals_mut() {
-                if let Refusal::Moved(split) = *refusal {
-                    self.membership.learn(split);
-                    *refusal = Refusal::WrongShard;
-                }
+        let lead = LeaderRequest { group: shard, attempt: self.options.attempt, deadline, needs };
+        let build = move |group, deadline_ms| {
+            let (actor, pin) = (TrailingField(Actor::current()), TrailingField(pin.cloned().map(Box::new)));
+            Request::Write(WriteRequest { group, request, ack, deadline_ms, write: write.clone(), actor, pin })
+        };
+        let LeaderResponse { group, response, repeated } = self.lead(lead, &build).await?;
+        let is_repeat = matches!(response, Response::WrittenOnce { is_repeat: TrailingField(Some(true)), .. });
+        let mut position = None;
+        let (mut outcome, ack, unused_blob) = match response {
+            Response::Written { outcome, ack } => (outcome, ack, false),
+            Response::WrittenOnce { outcome, ack, unused_blob, .. } => (outcome, ack, unused_blob),
+            Response::Replicated { outcome, ack, position: end } => {
+                position = Some(end);
+                (outcome, ack, false)
             }
-            // An older leader would return this refusal for every retry of the client.
-            if !(is_older && outcome.is_temporary() && shard(&self.view()) == Some(group)) {
-                return Ok(RequestOutcome { outcome, ack, group, repeated, unused_blob, is_repeat, position });
+            other => return Err(self.unexpected_response(&other)),
+        };
+        for refusal in outcome.refusals_mut() {
+            if let Refusal::Moved(split) = *refusal {
+                self.membership.learn(split);
+                *refusal = Refusal::WrongShard;
             }
-            if repeated {
-                return Err(self.unknown("an older leader refused the write after an unanswered attempt"));
-            }
-            request = self.request_id();
         }
+        Ok(RequestOutcome { outcome, ack, group, repeated, unused_blob, is_repeat, position })
     }
 
     /// The ID of a write to `bucket`. A retry after the bucket was recreated is another write.

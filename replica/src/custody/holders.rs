@@ -108,7 +108,7 @@ pub struct HolderCount {
 
 /// Finds the nodes that have the blob on disk. Queries a quorum of `sets` and all of `wanted`, and
 /// other voters only if that does not yield a quorum of copies. An unresponsive node causes only a short delay.
-/// Fragments are asked for only if the shard is `seated`, and not of older releases, which do not know the request.
+/// Fragments are asked for only if the shard is `seated`.
 pub async fn count(
     custody: &Custody,
     blob: BlobQuery,
@@ -120,7 +120,7 @@ pub async fn count(
     let timeout = custody.member.view().with_queue_time(blob.group, TIMEOUT).min(TIMEOUT_MAX);
     let within = deadline.saturating_duration_since(Instant::now()).min(timeout);
     let ask = |node: NodeId| async move {
-        let held = match seated && custody.member.peer(node).is_none_or(|peer| peer.takes_fragments) {
+        let held = match seated {
             true => form_held_by(custody, node, blob, within).await,
             false => Ok(held_by(custody, node, blob, within).await.map(|len| HeldBlob { len, form: BlobForm::Copy })),
         };

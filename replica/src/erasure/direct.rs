@@ -6,7 +6,6 @@
 pub use holdfast_fragments::direct::DirectPlan;
 use holdfast_fragments::direct::{CopyReason, is_codable};
 use holdfast_wire::erasure::CodeWidth;
-use holdfast_wire::format::GATEWAY_FRAGMENTS_FORMAT;
 use holdfast_wire::id::NodeId;
 use holdfast_wire::planted::PlantedBug;
 use tokio::time::Instant;
@@ -15,10 +14,6 @@ use super::Erasure;
 use crate::blob::{BlobForm, HeldBlob};
 use crate::custody::{Custody, share};
 use crate::group::RaftGroup;
-
-/// The longest blob that is uploaded as fragments until the cluster is finalized, in bytes. Nodes and gateways of release
-/// 0.2.0 would not wait for the copies of a longer one to be restored.
-const UNFINALIZED_LEN_MAX: u64 = 512 << 20;
 
 /// The voters of `plan` that have their fragment or a copy, among nodes that have these files.
 pub fn served_by(plan: &DirectPlan, found: &[(NodeId, HeldBlob)]) -> Vec<NodeId> {
@@ -36,12 +31,9 @@ pub fn plan(erasure: &Erasure, group: &RaftGroup, len: Option<u64>) -> Result<Di
     if erasure.coding.switch() != Some(true) || len.is_some_and(|len| !is_codable(len)) {
         return Err(None);
     }
-    let len = len.ok_or(CopyReason::UnknownLength)?;
-    let member = &erasure.custody.member;
-    if len > UNFINALIZED_LEN_MAX && !member.view().has_format(GATEWAY_FRAGMENTS_FORMAT) {
-        return Err(Some(CopyReason::OldRelease));
-    }
+    len.ok_or(CopyReason::UnknownLength)?;
 
+    let member = &erasure.custody.member;
     let plan = seated(erasure, group).ok_or(CopyReason::NoSeats)?;
     let voters = plan.voters();
     check_steady(group, &voters)?;
@@ -80,14 +72,13 @@ fn check_steady(group: &RaftGroup, voters: &[NodeId]) -> Result<(), CopyReason> 
     if group.index().planned().is_some() { Err(CopyReason::Splitting) } else { Ok(()) }
 }
 
-/// Checks that all `voters` are alive and upgraded, and that none is full or slow. Even slow reads would delay the count.
+/// Checks that all `voters` are alive, and that none is full or slow. Even slow reads would delay the count.
 fn check_health(custody: &Custody, voters: &[NodeId]) -> Result<(), CopyReason> {
     let view = custody.member.view();
     let now = Instant::now();
     voters.iter().try_for_each(|&voter| match view.alive(voter, now) {
         None if voter == custody.member.id() => Ok(()),
         None => Err(CopyReason::VoterDown),
-        Some(heartbeat) if !heartbeat.takes_fragments => Err(CopyReason::OldRelease),
         Some(heartbeat) if heartbeat.full => Err(CopyReason::DiskFull),
         Some(_) if view.slow_resource(voter, now).is_some() => Err(CopyReason::SlowDisk),
         Some(_) => Ok(()),

@@ -14,7 +14,6 @@ use holdfast_cluster::worker::{Activity, Next, Throttle, Worker};
 use holdfast_wire::bucket::AckMode;
 use holdfast_wire::due::LifecycleReport;
 use holdfast_wire::error::CallError;
-use holdfast_wire::format::LIFECYCLE_TURNS_FORMAT;
 use holdfast_wire::id::{BucketId, GroupId};
 use tokio::time::Instant;
 
@@ -130,12 +129,10 @@ impl LifecycleWorker {
         self.run(group, Command::Expire { limit }).await?;
 
         // The oldest rows may all belong to one bucket.
-        if group.index().format() >= LIFECYCLE_TURNS_FORMAT {
-            let runs = turns.sweep.step(&group.index().reader(), now_ms, EXPIRE_BATCH_SIZE);
-            let runs = runs.map_err(CallError::unavailable)?;
-            if !runs.is_empty() {
-                self.run(group, Command::ExpireRuns(runs)).await?;
-            }
+        let runs = turns.sweep.step(&group.index().reader(), now_ms, EXPIRE_BATCH_SIZE);
+        let runs = runs.map_err(CallError::unavailable)?;
+        if !runs.is_empty() {
+            self.run(group, Command::ExpireRuns(runs)).await?;
         }
         Ok(true)
     }
@@ -152,22 +149,16 @@ impl LifecycleWorker {
 
 /// The command that indexes the next buckets whose rules have changed.
 fn next_reindex(group: &RaftGroup, turns: &mut BucketTurns) -> Result<Option<Command>, CallError> {
-    let takes_several = group.index().format() >= LIFECYCLE_TURNS_FORMAT;
-    let count = if takes_several { REINDEX_BUCKETS_MAX } else { 1 };
     let reader = group.index().reader();
-    let mut buckets = reader.unindexed(turns.next_indexed, count).map_err(CallError::unavailable)?;
+    let mut buckets = reader.unindexed(turns.next_indexed, REINDEX_BUCKETS_MAX).map_err(CallError::unavailable)?;
     if buckets.is_empty() && turns.next_indexed != BucketId::default() {
-        buckets = reader.unindexed(BucketId::default(), count).map_err(CallError::unavailable)?;
+        buckets = reader.unindexed(BucketId::default(), REINDEX_BUCKETS_MAX).map_err(CallError::unavailable)?;
     }
 
     let Some(last) = buckets.last().copied() else { return Ok(None) };
     turns.next_indexed = BucketId(last.0 + 1);
     let limit = REINDEX_BATCH_SIZE / buckets.len() as u32;
-    Ok(Some(if takes_several {
-        Command::ReindexSeveral { buckets, limit }
-    } else {
-        Command::Reindex { bucket: last, limit }
-    }))
+    Ok(Some(Command::ReindexSeveral { buckets, limit }))
 }
 
 impl Worker for LifecycleWorker {

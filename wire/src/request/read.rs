@@ -113,7 +113,7 @@ pub enum Read {
     /// The shard's usage for those of these buckets that have any. Release 0.2.0 cannot read it.
     UsageOf(Vec<BucketId>),
     /// As [`Get`](Self::Get), but the replica may send a [`ReadPlan`](super::ReadPlan) in place of bytes that it would
-    /// have to assemble. Only for a cluster with [`GATHER_FORMAT`](crate::format::GATHER_FORMAT).
+    /// have to assemble.
     Gather(GetObject),
     /// Counts what a [pause](crate::expiry) holds back. Requires format 6.
     Overdue {

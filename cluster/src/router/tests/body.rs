@@ -33,7 +33,7 @@ enum BodyEnding {
 
 /// Serves the range that is asked for, of version 1, up to `bytes` of it in chunks of 100.
 fn serve(request: &Request, bytes: u64, ends: BodyEnding) -> ScriptedReply {
-    let Read::Get(get) = &read_of(request).read else { panic!("no get") };
+    let (Read::Get(get) | Read::Gather(get)) = &read_of(request).read else { panic!("no get") };
     let (first, count) = match get.range {
         RangeSpec::All => (0, SIZE),
         RangeSpec::FromTo { first, last } => (first, last + 1 - first),
@@ -99,9 +99,12 @@ async fn bytes_that_break_off_go_on_from_another_replica() {
         assert_eq!(bench.fleet.calls(), 2);
         assert_eq!(bench.router.metrics().continuations.load(Ordering::Relaxed), 1);
         let calls: Vec<_> = bench.fleet.nodes.iter().flat_map(|node| node.calls()).collect();
-        let rest = calls.iter().map(read_of).find(|read| matches!(&read.read, Read::Get(get) if get.seq.is_some()));
+        let rest = calls
+            .iter()
+            .map(read_of)
+            .find(|read| matches!(&read.read, Read::Get(get) | Read::Gather(get) if get.seq.is_some()));
         let rest = rest.unwrap();
-        let Read::Get(get) = &rest.read else { unreachable!() };
+        let (Read::Get(get) | Read::Gather(get)) = &rest.read else { unreachable!() };
         assert_eq!(get.range, RangeSpec::Stored { first: 300, count: SIZE - 300 });
         assert_eq!(get.seq, Some(Seq { group: GroupId(1), index: 4 }));
         assert!(get.includes_retained());
@@ -115,7 +118,7 @@ async fn what_goes_on_is_not_judged_again() {
     let bench = bench(1).await;
     let mut first = true;
     bench.fleet.script(move |_, request| {
-        let Read::Get(get) = &read_of(request).read else { panic!("no get") };
+        let (Read::Get(get) | Read::Gather(get)) = &read_of(request).read else { panic!("no get") };
         match std::mem::take(&mut first) {
             true => serve(request, 300, BodyEnding::Broken),
             false if get.condition == ReadCondition::default() => serve(request, SIZE, BodyEnding::Well),

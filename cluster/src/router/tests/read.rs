@@ -290,10 +290,12 @@ async fn a_bucket_made_anew_is_read_under_its_new_id_and_strongly() {
     let bench = bench(1).await;
     bench.fleet.put_bucket(bucket(8, "bucket"));
     bench.fleet.script(|_, request| match request {
-        Request::Read(ReadRequest { freshness, read: Read::Get(get), .. }) => match (get.bucket, freshness) {
-            (BucketId(8), Freshness::Mode(ReadMode::Strong)) => ScriptedReply::Soundly,
-            _ => ok(Response::NotRead(NotRead::NoSuchBucket)),
-        },
+        Request::Read(ReadRequest { freshness, read: Read::Get(get) | Read::Gather(get), .. }) => {
+            match (get.bucket, freshness) {
+                (BucketId(8), Freshness::Mode(ReadMode::Strong)) => ScriptedReply::Soundly,
+                _ => ok(Response::NotRead(NotRead::NoSuchBucket)),
+            }
+        }
         _ => ScriptedReply::Soundly,
     });
     text(bench.eventually().await).await;

@@ -370,27 +370,6 @@ async fn inline_bytes_follow_their_bucket_to_another_shard() {
     assert!(matches!(blob, Err(RouteError::SlowDown(_))), "{blob:?}");
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_temporary_refusal_that_an_older_leader_may_have_remembered_is_not_final() {
-    let bench = bench(1).await;
-    let sound = bench.fleet.clone();
-    bench.fleet.node(1).script(move |request| match write_of(request).request.is_of_client() {
-        true => refused(Refusal::BacklogFull),
-        false => ScriptedReply::After(Duration::ZERO, sound.node(1).healthy_response(request)),
-    });
-    let (key, write) = (key("k"), put(&bench.bucket, "k"));
-    let send =
-        || bench.router.write_as(Some(RequestId(77)), &bench.bucket, &key, RequestModes::default(), write.clone());
-    send().await.unwrap();
-
-    let outcome = WriteOutcome::Refused(Refusal::BacklogFull);
-    let current =
-        Response::WrittenOnce { outcome, ack: AckMode::Majority, unused_blob: false, is_repeat: Default::default() };
-    bench.fleet.node(1).script(move |_| ok(current.clone()));
-    assert_eq!(send().await.unwrap_err(), RouteError::Refused(Refusal::BacklogFull));
-    assert_eq!(bench.fleet.node(1).calls().len(), 3);
-}
-
 /// A write with a client token is applied once, however often it is sent. In a recreated bucket it is a new write.
 #[tokio::test(start_paused = true)]
 async fn a_refused_write_goes_on_under_another_id_that_follows_from_the_clients() {
