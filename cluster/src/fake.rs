@@ -317,7 +317,10 @@ impl FakeNode {
                 Some(bucket) => Response::Bucket(Box::new(bucket.clone())),
                 None => Response::RootRefused(RootRefusal::NoSuchBucket),
             },
-            Request::Root(RootRequest::Buckets) => Response::Buckets(cluster.buckets.values().cloned().collect()),
+            Request::Root(RootRequest::BucketPage(query, detail)) => {
+                let buckets = cluster.buckets.values().cloned().map(Arc::new);
+                Response::BucketPage(query.page(buckets, |bucket| (detail.of(bucket), 0)))
+            }
             Request::Root(root) | Request::AnonymousRoot(root) => {
                 not_leader(&cluster, GroupId::ROOT)?;
                 match root {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::bucket_query::{BucketDetail, BucketFilter, BucketPage, BucketQuery, BucketSummary};
+use holdfast_wire::bucket_query::{BucketDetail, BucketFilter, BucketPage, BucketQuery, BucketSummary, NAMES_MAX};
 use holdfast_wire::configuration::Document;
 use holdfast_wire::id::BucketName;
 use parking_lot::Mutex;
@@ -46,7 +46,7 @@ impl<T: Send + Sync> BucketFacts<T> {
             let _fetching = self.fetching.lock().await;
             outdated = self.look_up(outdated, &mut found);
             let detail = BucketDetail::Only(documents.to_vec());
-            for batch in outdated.chunks(router.names_per_query()) {
+            for batch in outdated.chunks(NAMES_MAX) {
                 self.fetch(router, batch, &detail, derive, &mut found).await?;
             }
         }

@@ -1,5 +1,4 @@
-//! Lists buckets and their usage in [pages](holdfast_wire::bucket_query). A node of release 0.2.0 can only send all of
-//! them at once, so the router selects from that response while the cluster may have such a node.
+//! Lists buckets and their usage in [pages](holdfast_wire::bucket_query).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,10 +16,6 @@ use super::buckets::has_map;
 use super::core::LatencyClass;
 use super::query::ReplicaQuery;
 use super::{RouteError, Router};
-use crate::membership::MembershipView;
-
-/// The first format whose release reads pages.
-const PAGES_FORMAT: u8 = 5;
 
 impl Router {
     /// All buckets with all their documents, sorted by name. Routine work asks for less.
@@ -42,25 +37,6 @@ impl Router {
         }
     }
 
-    /// Like [`select_buckets`](Self::select_buckets), without any setting.
-    pub async fn select_summaries(&self, filter: BucketFilter) -> Result<Vec<BucketSummary>, RouteError> {
-        let mut query = BucketQuery::from(filter);
-        let mut buckets = Vec::new();
-        loop {
-            let page = self.summary_page(&query).await?;
-            buckets.extend(page.buckets);
-            query.after = page.next;
-            if query.after.is_none() {
-                return Ok(buckets);
-            }
-        }
-    }
-
-    /// How many buckets one query should name. Without pages, every query costs the whole list.
-    pub fn names_per_query(&self) -> usize {
-        if reads_pages(&self.core.view()) { NAMES_MAX } else { usize::MAX }
-    }
-
     pub async fn bucket_page(
         &self,
         query: &BucketQuery,
@@ -68,7 +44,6 @@ impl Router {
     ) -> Result<BucketPage<Bucket>, RouteError> {
         match Box::pin(self.ask_for_page(RootRequest::BucketPage(query.clone(), detail.clone()))).await? {
             Response::BucketPage(page) => Ok(page),
-            Response::Buckets(all) => Ok(only_page(query, &all, |bucket| detail.of(bucket))),
             other => Err(self.core.unexpected_response(&other)),
         }
     }
@@ -76,16 +51,13 @@ impl Router {
     pub async fn summary_page(&self, query: &BucketQuery) -> Result<BucketPage<BucketSummary>, RouteError> {
         match Box::pin(self.ask_for_page(RootRequest::BucketSummaries(query.clone()))).await? {
             Response::BucketSummaries(page) => Ok(page),
-            Response::Buckets(all) => Ok(only_page(query, &all, BucketSummary::of)),
             other => Err(self.core.unexpected_response(&other)),
         }
     }
 
-    /// Each attempt chooses its request, because a node may be rolled back in between.
     async fn ask_for_page(&self, paged: RootRequest) -> Result<Response, RouteError> {
         let core = &self.core;
-        let request =
-            |_, _| Request::Root(if reads_pages(&core.view()) { paged.clone() } else { RootRequest::Buckets });
+        let request = |_, _| Request::Root(paged.clone());
         let query = ReplicaQuery {
             group: &|view| has_map(view),
             request: &request,
@@ -99,11 +71,6 @@ impl Router {
     /// The usage of every bucket that has any, summed over the shards. Each page of them has `within`.
     pub async fn usages(&self, within: Duration) -> Result<BTreeMap<BucketId, Usage>, (GroupId, CallError)> {
         let mut sums = BTreeMap::new();
-        if !reads_pages(&self.core.view()) {
-            add_usages(&mut sums, &self.usage_lists(&Read::Usage { bucket: None }, within).await?, None);
-            return Ok(sums);
-        }
-
         let mut next = Some(BucketId(0));
         while let Some(first) = next {
             let lists = self.usage_lists(&Read::UsagePage { first }, within).await?;
@@ -113,16 +80,12 @@ impl Router {
         Ok(sums)
     }
 
-    /// Like [`usages`](Self::usages), at the cost of only these buckets. The result may have others too.
+    /// Like [`usages`](Self::usages), at the cost of only these buckets.
     pub async fn usages_of(
         &self,
         buckets: &[BucketId],
         within: Duration,
     ) -> Result<BTreeMap<BucketId, Usage>, (GroupId, CallError)> {
-        if !reads_pages(&self.core.view()) {
-            return self.usages(within).await;
-        }
-
         let mut sums = BTreeMap::new();
         for batch in buckets.chunks(NAMES_MAX) {
             add_usages(&mut sums, &self.usage_lists(&Read::UsageOf(batch.to_vec()), within).await?, None);
@@ -141,17 +104,6 @@ impl Router {
         }
         Ok(lists)
     }
-}
-
-/// Whether no node runs release 0.2.0, which reports no format.
-pub(super) fn reads_pages(view: &MembershipView) -> bool {
-    let formats = || view.nodes().map(|node| node.heard.as_ref().and_then(|heard| heard.heartbeat.cluster_format));
-    formats().any(|format| format >= Some(PAGES_FORMAT))
-        || formats().next().is_some() && formats().all(|format| format.is_some())
-}
-
-fn only_page<T>(query: &BucketQuery, all: &[Bucket], convert: impl Fn(&Bucket) -> T) -> BucketPage<T> {
-    BucketPage { buckets: all.iter().filter(|bucket| query.selects(bucket)).map(convert).collect(), next: None }
 }
 
 /// The lowest ID that some shard may have left out of its page.

@@ -14,7 +14,6 @@ use holdfast_wire::service::Body;
 use tokio::time::Instant;
 
 use super::Router;
-use super::bucket_pages::reads_pages;
 use super::leader::LeaderRequest;
 use super::progress::RequestNeeds;
 use super::retry::BACKOFF;
@@ -73,11 +72,10 @@ impl Router {
     }
 
     /// Reads the state of these buckets' feeds from every shard's leader, with one result for each shard. A shard that has
-    /// lost quorum fails at once. While a node may run release 0.2.0, the result can have other feeds too.
+    /// lost quorum fails at once.
     pub async fn feed_statuses(&self, buckets: &[BucketId], within: Duration) -> ShardReports {
-        let only = if let [only] = buckets { Some(*only) } else { None };
-        if only.is_some() || !reads_pages(&self.core.view()) {
-            return self.ask_for_feeds(&|group| FeedRequest::Status { group, bucket: only }, within).await;
+        if let [only] = buckets {
+            return self.ask_for_feeds(&|group| FeedRequest::Status { group, bucket: Some(*only) }, within).await;
         }
 
         let deadline = Instant::now() + within;

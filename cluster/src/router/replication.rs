@@ -15,7 +15,6 @@ use holdfast_wire::request::{Read, Response, RootRequest, TrailingField, Write, 
 use holdfast_wire::usage::Usage;
 use tokio::time::Instant;
 
-use super::bucket_pages::reads_pages;
 use super::read::strong;
 use super::{RequestModes, RouteError, Router};
 
@@ -25,7 +24,7 @@ const BACKLOG_TIMEOUT: Duration = Duration::from_secs(3);
 impl Router {
     /// The progress of replicated buckets.
     pub async fn replications(&self, selection: ProgressSelection) -> Result<Vec<ReplicationProgress>, RouteError> {
-        if selection != ProgressSelection::All || !reads_pages(&self.core.view()) {
+        if selection != ProgressSelection::All {
             return self.ask_for_progress(selection).await;
         }
 
@@ -40,13 +39,10 @@ impl Router {
         Ok(records)
     }
 
-    /// Like [`replications`](Self::replications), at the cost of only these buckets. The result may have others too.
+    /// Like [`replications`](Self::replications), at the cost of only these buckets.
     pub async fn replications_of(&self, buckets: &[BucketId]) -> Result<Vec<ReplicationProgress>, RouteError> {
-        match buckets {
-            [] => return Ok(Vec::new()),
-            [only] => return self.ask_for_progress(ProgressSelection::Of(*only)).await,
-            _ if !reads_pages(&self.core.view()) => return self.ask_for_progress(ProgressSelection::All).await,
-            _ => {}
+        if let [only] = buckets {
+            return self.ask_for_progress(ProgressSelection::Of(*only)).await;
         }
 
         let mut records = Vec::new();

@@ -71,7 +71,7 @@ pub enum RootRequest {
     },
     /// One bucket (linearizable).
     Bucket { name: BucketName },
-    /// All buckets, by name (linearizable). It is only sent while the cluster may have a node of release 0.2.0.
+    /// All buckets, by name (linearizable). Only release 0.3.0 sends it, until it has heard every node.
     Buckets,
     /// Reads all identities if they are newer than the caller's version, and the link to another site (linearizable).
     Identities {

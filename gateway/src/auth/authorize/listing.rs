@@ -10,7 +10,7 @@ use holdfast_gateway_iam::policy::keys::ActionKey;
 use holdfast_gateway_iam::policy::listing::{ACCESS_DOCUMENTS, Audience, Viewer, example_prefixes};
 use holdfast_gateway_iam::policy::{AccessQuery, Decision};
 use holdfast_wire::bucket::{Bucket, BucketState};
-use holdfast_wire::bucket_query::{BucketDetail, BucketFilter, BucketPage, BucketQuery, BucketSummary};
+use holdfast_wire::bucket_query::{BucketDetail, BucketFilter, BucketPage, BucketQuery, BucketSummary, NAMES_MAX};
 use holdfast_wire::configuration::Configuration;
 use holdfast_wire::id::BucketId;
 use holdfast_wire::placement::Placement;
@@ -37,7 +37,7 @@ impl Authorizer {
         let mut shown = Vec::new();
         loop {
             let page = self.candidates(router, context, &query).await?;
-            for batch in page.buckets.chunks(router.names_per_query()) {
+            for batch in page.buckets.chunks(NAMES_MAX) {
                 let ids = self.shown_ids(router, context, batch).await?;
                 shown.extend(batch.iter().filter(|summary| ids.contains(&summary.id)).cloned());
                 if shown.len() >= wanted {
@@ -103,7 +103,7 @@ impl Authorizer {
     ) -> Result<BucketPage<Bucket>, RouteError> {
         let page = self.candidates(router, context, query).await?;
         let mut buckets = Vec::new();
-        for batch in page.buckets.chunks(router.names_per_query()) {
+        for batch in page.buckets.chunks(NAMES_MAX) {
             let names = batch.iter().map(|summary| summary.name.clone()).collect();
             buckets.extend(router.select_buckets(BucketFilter::Named(names), access_detail()).await?);
         }

@@ -27,14 +27,6 @@ async fn large_documents_are_divided_into_pages_and_left_out_on_request() {
     for name in ["large-a", "large-b", "large-c"] {
         create(&router, name, PAGE_BYTES / 2).await;
     }
-    // Pages are requested once a heartbeat has shown the node's release.
-    let is_known = || router.view().is_some_and(|view| view.heartbeats.iter().any(|it| it.0.cluster_format.is_some()));
-    let known = async {
-        while !is_known() {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(20), known).await.unwrap();
 
     let query = BucketQuery { prefix: "large-".to_owned(), ..BucketQuery::default() };
     let whole = router.bucket_page(&query, &BucketDetail::Whole).await.unwrap();

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use holdfast_wire::bucket::{Bucket, BucketState};
-use holdfast_wire::bucket_query::{BucketDetail, BucketFilter};
+use holdfast_wire::bucket_query::{BucketDetail, BucketFilter, NAMES_MAX};
 use holdfast_wire::configuration::Document;
 use holdfast_wire::id::BucketName;
 use holdfast_wire::replication::{Era, ReplicationBacklog, ReplicationLink, ReplicationProgress, ReplicationRefusal};
@@ -70,7 +70,7 @@ impl SiteReplicator {
     /// Like [`members`](Self::members), for any number of names.
     pub(super) async fn members_named(&self, names: &[BucketName]) -> Result<Vec<Bucket>, SiteError> {
         let mut buckets = Vec::new();
-        for batch in names.chunks(self.router().names_per_query()) {
+        for batch in names.chunks(NAMES_MAX) {
             let filter = BucketFilter::Named(batch.iter().cloned().collect());
             buckets.extend(self.members(filter).await?);
         }

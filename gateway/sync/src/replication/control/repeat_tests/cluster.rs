@@ -136,7 +136,9 @@ impl ClusterState {
                 }
                 Response::Site(site)
             }
-            RootRequest::Buckets => Response::Buckets(vec![self.bucket()]),
+            RootRequest::BucketPage(query, detail) => {
+                Response::BucketPage(query.page([Arc::new(self.bucket())], |bucket| (detail.of(bucket), 0)))
+            }
             RootRequest::Replications(_) => Response::Replications(Vec::new()),
             RootRequest::Remotes { .. } => Response::Remotes(Some(Box::new(remotes()))),
             other => panic!("unexpected request: {other:?}"),
