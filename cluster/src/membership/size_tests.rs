@@ -1,18 +1,10 @@
 //! What heartbeats cost with 48 nodes and 1,280 shards of six voters. Run with `--nocapture` for the figures.
 
-use bytes::Bytes;
-use futures::FutureExt;
-use futures::future::BoxFuture;
-use holdfast_wire::error::CallError;
-use holdfast_wire::handshake::{ClusterSecret, PeerIdentity};
 use holdfast_wire::heartbeat::{AppliedHash, DurableMark, GroupStatus, Layout, NodeBuild, RaftRole};
 use holdfast_wire::id::{Epoch, GroupId};
 use holdfast_wire::placement::{GroupPlacement, HashRange, ShardMap};
-use holdfast_wire::seam::MemoryNet;
 use holdfast_wire::service::Body;
-use holdfast_wire::transport::{
-    CHANGES, IdentityProvider, LAYOUT_ONCE, PeerHandler, RemoteReplica, read_heartbeats, serve, serve_heartbeats,
-};
+use holdfast_wire::transport::{CHANGES, read_heartbeats, serve_heartbeats};
 
 use super::*;
 use crate::fake::{FakeCluster, info};
@@ -87,13 +79,13 @@ fn cpu_us() -> u64 {
 }
 
 /// The mean bytes and CPU µs of a node's heartbeat in each round: encoding it, decoding it and updating the view.
-async fn costs(form: &[u8], rounds: &[Vec<Heartbeat>]) -> Vec<(u64, u64)> {
+async fn costs(rounds: &[Vec<Heartbeat>]) -> Vec<(u64, u64)> {
     let sizes = Arc::new(Mutex::new(0));
     let open = |node: usize| {
         let sent: Vec<Heartbeat> = rounds.iter().map(|round| round[node].clone()).collect();
-        let ((head, body), sizes) = (serve_heartbeats(form, futures::stream::iter(sent).boxed()), sizes.clone());
+        let ((_, body), sizes) = (serve_heartbeats(CHANGES, futures::stream::iter(sent).boxed()), sizes.clone());
         let counted = body.stream.inspect(move |record| *sizes.lock() += record.as_ref().unwrap().len() as u64);
-        read_heartbeats(&head, Body::streamed(counted)).boxed()
+        read_heartbeats(Body::streamed(counted)).boxed()
     };
     let mut streams: Vec<_> = (0..NODES as usize).map(open).collect();
     let service = FakeCluster::new(1, 1).node(1).clone();
@@ -120,44 +112,11 @@ async fn heartbeats_of_48_nodes_with_1280_shards_carry_only_what_has_changed() {
         round.iter_mut().for_each(change);
         rounds.push(round);
     }
-    let (whole, changes) = (costs(LAYOUT_ONCE, &rounds).await, costs(CHANGES, &rounds).await);
+    let changes = costs(&rounds).await;
     let limits = [("first", 70_000), ("idle", 100), ("a shard has moved", 150), ("all groups written", 10_000)];
     for (at, (name, limit)) in limits.into_iter().enumerate() {
-        println!("{name}: (bytes, µs) {:?} in the form of older releases, {:?} as changes", whole[at], changes[at]);
+        println!("{name}: (bytes, µs) {:?}", changes[at]);
         assert!(changes[at].0 <= limit, "{name}: {} bytes", changes[at].0);
     }
-    assert!(5 * changes[1].1 < whole[1].1, "an idle heartbeat takes time for each group");
-}
-
-/// A node that knows only the request heads of older releases, and records those that it gets.
-struct OlderNode(Vec<Heartbeat>, Mutex<Vec<Bytes>>);
-
-impl PeerHandler for OlderNode {
-    fn handle(&self, _: &str, head: Bytes, _: Body) -> BoxFuture<'static, Result<(Bytes, Body), CallError>> {
-        let form = if head == LAYOUT_ONCE { LAYOUT_ONCE } else { &[] };
-        self.1.lock().push(head);
-        futures::future::ready(Ok(serve_heartbeats(form, futures::stream::iter(self.0.clone()).boxed()))).boxed()
-    }
-}
-
-impl IdentityProvider for OlderNode {
-    fn identity(&self) -> PeerIdentity {
-        PeerIdentity::default()
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_older_release_is_asked_to_send_each_layout_once() {
-    let (net, secret) = (MemoryNet::default(), ClusterSecret::new("secret"));
-    let seams = |host| Seams { net: net.host(host), ..Seams::real() };
-    let node = Arc::new(OlderNode(vec![FakeCluster::new(1, 1).node(1).heartbeat(); 2], Mutex::default()));
-    let listener = seams("n1").net.listen("n1:1").await.unwrap();
-    let serving = serve(listener, seams("n1"), secret.clone(), node.clone(), node.clone(), CancellationToken::new());
-    let target = PeerTarget { address: "n1:1".to_owned(), cluster: None, node: None };
-    let heard = RemoteReplica::new(Client::new(seams("gateway"), secret), target).heartbeats().collect::<Vec<_>>();
-    tokio::select! {
-        () = serving => panic!("the node has stopped"),
-        heard = heard => assert_eq!(heard, node.0),
-    }
-    assert_eq!(*node.1.lock(), [CHANGES, LAYOUT_ONCE]);
+    assert!(2 * changes[1].1 < changes[3].1, "an idle heartbeat takes time for each group");
 }

@@ -85,18 +85,8 @@ impl KeyReport {
     }
 
     pub fn decode(bytes: &[u8]) -> Result<Self, CallError> {
-        decode(bytes)
-            .map(|(report, cache_ttl, workers, undecryptable, newest_format, profile)| Self {
-                cache_ttl,
-                workers,
-                undecryptable,
-                newest_format,
-                profile,
-                ..report
-            })
-            .or_else(|_| decode(bytes).map(|(report, cache_ttl, workers)| Self { cache_ttl, workers, ..report }))
-            .or_else(|_| decode(bytes).map(|(report, cache_ttl)| Self { cache_ttl, ..report }))
-            .or_else(|_| decode(bytes))
+        let (report, cache_ttl, workers, undecryptable, newest_format, profile) = decode(bytes)?;
+        Ok(Self { cache_ttl, workers, undecryptable, newest_format, profile, ..report })
     }
 }
 
@@ -120,10 +110,8 @@ impl FoundReports {
     pub fn decode(bytes: &[u8]) -> Result<Self, CallError> {
         type Message = (Vec<(KeyReport, Duration)>, Vec<Option<Duration>>, bool);
         type Profiles = Vec<Option<GatewayProfile>>;
-        let older = |_| decode(bytes).map(|reports| (reports, Vec::new(), false));
-        let without_findings = |_| decode(bytes).or_else(older).map(|message| (message, Vec::new(), Vec::new()));
         let ((mut reports, ttls, complete), undecryptable, profiles): (Message, Vec<Vec<String>>, Profiles) =
-            decode(bytes).or_else(without_findings)?;
+            decode(bytes)?;
         reports.iter_mut().zip(undecryptable).for_each(|((report, _), found)| report.undecryptable = found);
         reports.iter_mut().zip(profiles).for_each(|((report, _), profile)| report.profile = profile);
         reports.iter_mut().zip(ttls).for_each(|((report, _), ttl)| report.cache_ttl = ttl);
@@ -199,40 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn the_previous_release_reads_our_messages_and_its_own_leave_the_ttl_unknown() {
-        let older = KeyReport { gateway: "a".to_owned(), ..KeyReport::default() };
-        let report = KeyReport { cache_ttl: Some(Duration::from_secs(100)), ..older.clone() };
-        assert_eq!(KeyReport::decode(&encode(&report.message())).unwrap(), report);
-        assert_eq!(decode::<KeyReport>(&encode(&report.message())).unwrap(), older);
-        assert_eq!(KeyReport::decode(&encode(&older)).unwrap(), older);
-
-        let found = FoundReports { reports: vec![(report, Duration::ZERO)], complete: true };
-        let reports = vec![(older, Duration::ZERO)];
-        assert_eq!(FoundReports::decode(&found.encode()).unwrap(), found);
-        assert_eq!(decode::<Vec<(KeyReport, Duration)>>(&found.encode()).unwrap(), reports);
-        assert_eq!(FoundReports::decode(&encode(&reports)).unwrap(), FoundReports { reports, complete: false });
-    }
-
-    #[test]
-    fn findings_follow_the_messages_of_older_releases() {
-        let older = KeyReport { cache_ttl: Some(Duration::ZERO), ..KeyReport::default() };
-        let profile = Some(GatewayProfile { background: true, ..GatewayProfile::default() });
-        let report = KeyReport { undecryptable: vec!["objects".to_owned()], profile, ..older.clone() };
-        let older_message = encode(&older.with_workers());
-        assert!(encode(&report.message()).starts_with(&older_message));
-        assert_eq!(KeyReport::decode(&encode(&report.message())).unwrap(), report);
-        assert_eq!(KeyReport::decode(&older_message).unwrap(), older);
-
-        let found =
-            |report: &KeyReport| FoundReports { reports: vec![(report.clone(), Duration::ZERO)], complete: true };
-        let older_response = encode(&(found(&older).reports, vec![older.cache_ttl], true));
-        assert!(found(&report).encode().starts_with(&older_response));
-        assert_eq!(FoundReports::decode(&found(&report).encode()).unwrap(), found(&report));
-        assert_eq!(FoundReports::decode(&older_response).unwrap(), found(&older));
-    }
-
-    #[test]
-    fn workers_follow_the_message_of_older_releases_and_are_returned_only_on_request() {
+    fn a_report_is_relayed_with_either_its_findings_or_its_workers() {
         let worker = WorkerStatus {
             name: "migration".to_owned(),
             busy: true,
@@ -243,16 +198,16 @@ mod tests {
             interval_ms: Some(1000),
             throttle: None,
         };
-        let older = KeyReport { gateway: "a".to_owned(), cache_ttl: Some(Duration::ZERO), ..KeyReport::default() };
-        let report = KeyReport { workers: Some(vec![worker]), ..older.clone() };
-        let (message, older_message) = (encode(&report.message()), encode(&(&older, older.cache_ttl)));
-        assert!(message.starts_with(&older_message));
-        assert_eq!(KeyReport::decode(&message).unwrap(), report);
-        assert_eq!(KeyReport::decode(&older_message).unwrap(), older);
+        let bare = KeyReport { gateway: "a".to_owned(), cache_ttl: Some(Duration::ZERO), ..KeyReport::default() };
+        let profile = Some(GatewayProfile { background: true, ..GatewayProfile::default() });
+        let with_findings = KeyReport { undecryptable: vec!["objects".to_owned()], profile, ..bare.clone() };
+        let with_workers = KeyReport { workers: Some(vec![worker]), ..bare };
+        let report = KeyReport { workers: with_workers.workers.clone(), ..with_findings.clone() };
+        assert_eq!(KeyReport::decode(&encode(&report.message())).unwrap(), report);
 
-        let age = Duration::from_secs(3);
-        let found = FoundReports { reports: vec![(report, age), (older.clone(), age)], complete: true };
-        assert_eq!(FoundReports::decode_with_workers(&found.encode_with_workers()).unwrap(), found);
-        assert_eq!(FoundReports::decode(&found.encode()).unwrap().reports, vec![(older, age); 2]);
+        let found = |report| FoundReports { reports: vec![(report, Duration::from_secs(3))], complete: true };
+        let all = found(report);
+        assert_eq!(FoundReports::decode_with_workers(&all.encode_with_workers()).unwrap(), found(with_workers));
+        assert_eq!(FoundReports::decode(&all.encode()).unwrap(), found(with_findings));
     }
 }

@@ -8,7 +8,7 @@ use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt};
 
-use super::heartbeats::{CHANGES, HEARTBEATS, LAYOUT_ONCE, read_heartbeats};
+use super::heartbeats::{CHANGES, HEARTBEATS, read_heartbeats};
 use super::shared::SHARED_MAX;
 use super::{Client, PeerTarget, decode, encode};
 use crate::context::{self, RequestContext};
@@ -91,16 +91,8 @@ impl Service for RemoteReplica {
     fn heartbeats(&self) -> BoxStream<'static, Heartbeat> {
         let (client, target) = (self.client.clone(), self.target.clone());
         async move {
-            let open =
-                |form| client.exchange(&target, HEARTBEATS, Bytes::from_static(form), Body::empty(), CALL_TIMEOUT);
-            let mut opened = open(CHANGES).await;
-            // An older release would repeat the layout in every heartbeat of this stream.
-            if opened.as_ref().is_ok_and(|(head, _)| head != CHANGES) {
-                drop(opened);
-                opened = open(LAYOUT_ONCE).await;
-            }
-            match opened {
-                Ok((head, payload)) => read_heartbeats(&head, payload).boxed(),
+            match client.exchange(&target, HEARTBEATS, Bytes::from_static(CHANGES), Body::empty(), CALL_TIMEOUT).await {
+                Ok((_, payload)) => read_heartbeats(payload).boxed(),
                 Err(error) => {
                     tracing::trace!(%error, address = target.address, "failed to open the heartbeat stream");
                     futures::stream::empty().boxed()
