@@ -9,11 +9,11 @@ use holdfast_gateway::guard::host::Domains;
 use holdfast_gateway::http::{REGION_RULE, is_valid_region};
 use holdfast_gateway::region::OtherRegions;
 use holdfast_gateway_iam::ownership::Ownership;
-use holdfast_gateway_iam::policy::TextPosition;
 use holdfast_gateway_iam::policy::value::IpNetwork;
 use holdfast_gateway_store::encryption::KeyRing;
 use holdfast_replica::index::engine::check_url;
 use holdfast_replica::node::Bootstrap;
+use holdfast_text::TextPosition;
 
 use super::key::{CommandRole, ConfigKey};
 use super::layer::{self, Layer, Value};

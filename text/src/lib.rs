@@ -8,8 +8,10 @@
 //!                                          └▶ pem: certificates and keys
 //! ```
 
+pub mod encoding;
 mod markup;
 pub mod pem;
+mod position;
 mod printable;
 pub mod secret;
 pub mod size;
@@ -18,10 +20,9 @@ pub mod timestamp;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use holdfast_gateway_iam::policy::TextPosition;
-use holdfast_gateway_protocol::xml::encoding;
-use holdfast_gateway_protocol::xml::encoding::XmlEncodingError;
+use encoding::EncodingError;
 pub use markup::Markup;
+pub use position::TextPosition;
 pub use printable::{is_unprintable, printable, printable_json, printable_value};
 use serde::{Deserialize, Deserializer};
 
@@ -42,7 +43,7 @@ pub enum TextFileError {
     #[error("{}: {error}", path.display())]
     Unreadable { path: PathBuf, error: io::Error },
     #[error("{}: {error}", path.display())]
-    Encoding { path: PathBuf, error: XmlEncodingError },
+    Encoding { path: PathBuf, error: EncodingError },
     #[error("{}, {place}: {flaw}", path.display())]
     Flawed { path: PathBuf, place: TextPosition, flaw: TextProblem },
 }
@@ -128,7 +129,7 @@ fn text(path: &Path, bytes: &[u8]) -> Result<String, TextFileError> {
         Ok(text) if !text.contains('\n') => Ok(text.replace('\r', "\n")),
         Ok(text) => Ok(text.into_owned()),
         Err(error) => Err(match std::str::from_utf8(bytes) {
-            Err(at) if error == XmlEncodingError::Not("UTF-8") => {
+            Err(at) if error == EncodingError::Not("UTF-8") => {
                 let valid = String::from_utf8_lossy(&bytes[..at.valid_up_to()]);
                 error_at_offset(path, &valid, valid.len(), TextProblem::Byte(bytes[at.valid_up_to()]))
             }

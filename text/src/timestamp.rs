@@ -1,8 +1,8 @@
-//! Times and durations as settings, commands and the admin API write them.
+//! Times and durations as settings, policies, commands and the admin API write them.
 
-use holdfast_gateway_iam::policy::value;
-use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
+use time::macros::format_description;
+use time::{Date, OffsetDateTime};
 
 /// The units of durations with their lengths in milliseconds, longest first.
 const UNITS: [(char, u64); 4] = [('d', 86_400_000), ('h', 3_600_000), ('m', 60_000), ('s', 1000)];
@@ -36,8 +36,20 @@ pub fn parse(text: &str, now_ms: u64) -> Result<Option<u64>, InvalidTime> {
     if let Some(ms) = parse_duration(text) {
         return Ok(Some(now_ms + ms));
     }
-    let nanos = value::date(text).filter(|_| text.contains('-')).ok_or_else(bad)?;
+    let nanos = parse_date(text).filter(|_| text.contains('-')).ok_or_else(bad)?;
     u64::try_from(nanos / 1_000_000).map(Some).map_err(|_| bad())
+}
+
+/// Parses an ISO 8601 date or time, or seconds since 1970, into nanoseconds since 1970.
+pub fn parse_date(text: &str) -> Option<i128> {
+    if let Ok(time) = OffsetDateTime::parse(text, &Rfc3339) {
+        return Some(time.unix_timestamp_nanos());
+    }
+    let day = format_description!("[year]-[month]-[day]");
+    if let Ok(date) = Date::parse(text, day) {
+        return Some(date.midnight().assume_utc().unix_timestamp_nanos());
+    }
+    text.parse::<i64>().ok().map(|seconds| i128::from(seconds) * 1_000_000_000)
 }
 
 /// Formats Unix milliseconds in RFC 3339, including the milliseconds.
@@ -75,6 +87,15 @@ pub fn format_duration(ms: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn dates_are_iso_8601_or_seconds() {
+        assert_eq!(parse_date("1970-01-02"), Some(86_400_000_000_000));
+        assert_eq!(parse_date("1970-01-01T00:00:01Z"), Some(1_000_000_000));
+        assert_eq!(parse_date("1970-01-01T01:00:00+01:00"), Some(0));
+        assert_eq!(parse_date("2"), Some(2_000_000_000));
+        assert_eq!(parse_date("yesterday"), None);
+    }
 
     #[test]
     fn times_are_dates_or_durations() {

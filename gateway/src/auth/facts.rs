@@ -6,10 +6,11 @@ use std::borrow::Cow;
 use holdfast_gateway_iam::policy::condition::{Condition, fold};
 use holdfast_gateway_iam::policy::keys::{ActionKey, ConditionKey, GlobalKey, TokenClaim};
 use holdfast_gateway_iam::policy::principal::{ACCOUNT, entity_arn};
-use holdfast_gateway_iam::policy::{Caller, ConditionFacts, kms, value, version};
+use holdfast_gateway_iam::policy::{Caller, ConditionFacts, kms, version};
 use holdfast_gateway_protocol::operation::Operation;
 use holdfast_gateway_protocol::{query, sigv4};
 use holdfast_gateway_store::encryption::key_name;
+use holdfast_text::timestamp::parse_date;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::identity::EntityKind;
 use holdfast_wire::migration;
@@ -227,7 +228,7 @@ impl RequestFacts<'_> {
             },
             // Rounded up, so that a retention of "30 days from now" has 30 when it arrives.
             ActionKey::RemainingRetentionDays => {
-                let until_ms = value::date(params.get(ActionKey::RetainUntil)?)? / 1_000_000;
+                let until_ms = parse_date(params.get(ActionKey::RetainUntil)?)? / 1_000_000;
                 (((until_ms - i128::from(context.now_ms)).max(0) + DAY_MS - 1) / DAY_MS).to_string()
             }
             _ => return params.get(key).map(|value| vec![value.into()]),

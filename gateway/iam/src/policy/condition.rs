@@ -6,6 +6,7 @@ use std::net::IpAddr;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use holdfast_text::timestamp;
 
 use super::keys::ConditionKey;
 use super::pattern::Pattern;
@@ -107,7 +108,9 @@ impl ValueTest {
             Self::Number(compare, number) => {
                 Number::parse(text).and_then(|found| found.order(*number)).is_some_and(|order| compare.holds(order))
             }
-            Self::Date(compare, date) => value::date(text).is_some_and(|found| compare.holds(found.cmp(date))),
+            Self::Date(compare, date) => {
+                timestamp::parse_date(text).is_some_and(|found| compare.holds(found.cmp(date)))
+            }
             Self::Truth(truth) => value::truth(text) == Some(*truth),
             Self::Binary(bytes) => STANDARD.decode(text).is_ok_and(|found| found == *bytes),
             Self::Address(network) => text.parse::<IpAddr>().is_ok_and(|address| network.contains(address)),
@@ -327,7 +330,9 @@ impl Operator {
             OperatorFamily::Number(compare) => {
                 ValueTest::Number(compare, Number::parse(value).ok_or(ConditionError::Value)?)
             }
-            OperatorFamily::Date(compare) => ValueTest::Date(compare, value::date(value).ok_or(ConditionError::Value)?),
+            OperatorFamily::Date(compare) => {
+                ValueTest::Date(compare, timestamp::parse_date(value).ok_or(ConditionError::Value)?)
+            }
             OperatorFamily::Truth => ValueTest::Truth(value::truth(value).ok_or(ConditionError::Value)?),
             OperatorFamily::Binary => ValueTest::Binary(STANDARD.decode(value).map_err(|_| ConditionError::Value)?),
             OperatorFamily::Address => ValueTest::Address(IpNetwork::parse(value).ok_or(ConditionError::Value)?),

@@ -1,6 +1,8 @@
 //! Policy parse errors: what is wrong, and where.
 
-use super::position::TextPosition;
+use holdfast_text::TextPosition;
+
+use super::position;
 use super::review::Issue;
 
 /// What is wrong with one element of a policy.
@@ -92,7 +94,7 @@ impl MalformedPolicy {
             | PolicyProblem::ConditionValue { value, .. } => Some(value.as_str()),
             _ => None,
         };
-        Self { place: Some(TextPosition::of_element(document, &self.at, value)), ..self }
+        Self { place: Some(position::of_element(document, &self.at, value)), ..self }
     }
 }
 

@@ -37,7 +37,6 @@ pub use self::document::{Effect, Policy, PolicyKind, Statement};
 pub use self::error::{MalformedPolicy, PolicyProblem};
 pub use self::evaluate::{AccessQuery, Decision, PolicySet, StatementSource, evaluate};
 pub use self::json::{list, within_limit};
-pub use self::position::TextPosition;
 pub use self::principal::Caller;
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use holdfast_gateway_protocol::document_limits::{POLICY_BYTES, json_too_deep};
+use holdfast_text::TextPosition;
 
 use super::action::{self, ActionLevel};
 use super::arns::{Arns, MatchEffect};
@@ -12,7 +13,6 @@ use super::error::{MalformedPolicy, PolicyProblem};
 use super::json::Json;
 use super::kms::KeyPattern;
 use super::pattern::Pattern;
-use super::position::TextPosition;
 use super::principal::{POLICY_ARN, PRINCIPAL_ARN, Principals};
 use super::review::{Finding, review};
 use super::value::arn;

@@ -1,40 +1,17 @@
-//! Positions in a document, for error messages.
+//! Positions of the elements of a JSON document, for error messages.
 
-use std::fmt;
+use holdfast_text::TextPosition;
 
-/// A position in a text. Both numbers count from 1.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TextPosition {
-    pub line: usize,
-    /// The character within the line.
-    pub character: usize,
-}
-
-impl fmt::Display for TextPosition {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "line {}, character {}", self.line, self.character)
-    }
-}
-
-impl TextPosition {
-    /// The position of the byte at `offset`, or of the end if there is no such byte.
-    pub fn of(text: &str, offset: usize) -> Self {
-        let before = &text[..text.floor_char_boundary(offset)];
-        let begin = before.rfind('\n').map_or(0, |at| at + 1);
-        Self { line: before.matches('\n').count() + 1, character: before[begin..].chars().count() + 1 }
-    }
-
-    /// The position of the element `path` (`Statement[0].Action`) of a JSON document, or of `value` within it. If the
-    /// element is missing, the position of its parent.
-    pub(super) fn of_element(document: &str, path: &str, value: Option<&str>) -> Self {
-        let bytes = document.as_bytes();
-        let begin = find(bytes, blank(bytes, 0), path);
-        let value = value.and_then(|value| {
-            let quoted = serde_json::to_string(value).ok()?;
-            document[begin..skip(bytes, begin)].find(&quoted)
-        });
-        Self::of(document, begin + value.unwrap_or(0))
-    }
+/// The position of the element `path` (`Statement[0].Action`) of a JSON document, or of `value` within it. If the
+/// element is missing, the position of its parent.
+pub(super) fn of_element(document: &str, path: &str, value: Option<&str>) -> TextPosition {
+    let bytes = document.as_bytes();
+    let begin = find(bytes, blank(bytes, 0), path);
+    let value = value.and_then(|value| {
+        let quoted = serde_json::to_string(value).ok()?;
+        document[begin..skip(bytes, begin)].find(&quoted)
+    });
+    TextPosition::of(document, begin + value.unwrap_or(0))
 }
 
 /// Where the element `path` of the value at `at` begins. The document is known to be JSON.
@@ -123,15 +100,9 @@ mod tests {
             ("Statement[1].Effect", None, 3, 5),
             ("Statement[7].Effect", None, 2, 16),
         ] {
-            assert_eq!(
-                TextPosition::of_element(document, path, value),
-                TextPosition { line, character },
-                "{path} {value:?}"
-            );
+            assert_eq!(of_element(document, path, value), TextPosition { line, character }, "{path} {value:?}");
         }
         let single = r#"{"Statement": {"Action": "x"}}"#;
-        assert_eq!(TextPosition::of_element(single, "Statement[0].Action", None).character, 26);
-        assert_eq!(TextPosition::of("a\nöb", 99), TextPosition { line: 2, character: 3 });
-        assert_eq!(TextPosition::of("ö", 1), TextPosition { line: 1, character: 1 }, "within a character");
+        assert_eq!(of_element(single, "Statement[0].Action", None).character, 26);
     }
 }

@@ -1,10 +1,7 @@
-//! Numbers, dates, addresses and ARNs as conditions compare them.
+//! Numbers, addresses and ARNs as conditions compare them.
 
 use std::cmp::Ordering;
 use std::net::{IpAddr, Ipv6Addr};
-
-use time::format_description::well_known::Rfc3339;
-use time::{Date, OffsetDateTime, macros::format_description};
 
 /// A number, which is exact if it is an integer.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -39,18 +36,6 @@ impl Number {
             Self::Real(real) => real,
         }
     }
-}
-
-/// Parses an ISO 8601 date or time, or seconds since 1970, into nanoseconds since 1970.
-pub fn date(text: &str) -> Option<i128> {
-    if let Ok(time) = OffsetDateTime::parse(text, &Rfc3339) {
-        return Some(time.unix_timestamp_nanos());
-    }
-    let day = format_description!("[year]-[month]-[day]");
-    if let Ok(date) = Date::parse(text, day) {
-        return Some(date.midnight().assume_utc().unix_timestamp_nanos());
-    }
-    text.parse::<i64>().ok().map(|seconds| i128::from(seconds) * 1_000_000_000)
 }
 
 /// `true` or `false`, in any case.
@@ -138,15 +123,6 @@ mod tests {
         for bad in ["", "x", "NaN", "inf", "1e999", "0x10", " 1"] {
             assert_eq!(Number::parse(bad), None, "{bad}");
         }
-    }
-
-    #[test]
-    fn dates_are_iso_8601_or_seconds() {
-        assert_eq!(date("1970-01-02"), Some(86_400_000_000_000));
-        assert_eq!(date("1970-01-01T00:00:01Z"), Some(1_000_000_000));
-        assert_eq!(date("1970-01-01T01:00:00+01:00"), Some(0));
-        assert_eq!(date("2"), Some(2_000_000_000));
-        assert_eq!(date("yesterday"), None);
     }
 
     #[test]

@@ -18,6 +18,7 @@ pub mod writing;
 
 use std::borrow::Cow;
 
+use holdfast_text::encoding::{EncodingError, of_json};
 use http::StatusCode;
 use s3s::{S3Error, s3_error};
 
@@ -63,7 +64,7 @@ pub fn plain(operation: Operation, document: &[u8]) -> Result<String, GuardRefus
             plain.map_err(|error| refused(&text, error))
         }
         Some(Schema::Json) => {
-            let text = encoding::of_json(document).map_err(|error| unreadable("MalformedPolicy", &error))?;
+            let text = of_json(document).map_err(|error| unreadable("MalformedPolicy", &error))?;
             Ok(text.into_owned())
         }
         None => Err(GuardRefusal::not_implemented(RefusalCause::Document).with("Operation", operation.name())),
@@ -88,7 +89,7 @@ fn exceeded(limit: shape::XmlLimitExceeded) -> GuardRefusal {
     GuardRefusal::new(StatusCode::BAD_REQUEST, "MalformedXML", format!("{MALFORMED}: {limit}"), RefusalCause::Document)
 }
 
-fn unreadable(code: &'static str, error: &encoding::XmlEncodingError) -> GuardRefusal {
+fn unreadable(code: &'static str, error: &EncodingError) -> GuardRefusal {
     GuardRefusal::new(StatusCode::BAD_REQUEST, code, error.to_string(), RefusalCause::Document)
 }
 
