@@ -100,17 +100,10 @@ pub const REWIND_FORMAT: u8 = 5;
 pub const LIFECYCLE_TURNS_FORMAT: u8 = 5;
 /// Several splits are prepared at once, shards are split early, and a bucket records that its clients rename objects.
 pub const EARLY_SPLIT_FORMAT: u8 = 5;
-/// Every node knows [`Request::ListShards`](crate::request::Request::ListShards).
-pub const LIST_SHARDS_FORMAT: u8 = 5;
-/// Every node knows [`Read::Gather`](crate::request::Read::Gather) and
-/// [`Request::KeepBlobs`](crate::request::Request::KeepBlobs).
-pub const GATHER_FORMAT: u8 = 5;
 /// Users and roles are assigned to tenants, and tenants have limits.
 pub const TENANT_FORMAT: u8 = 5;
 /// Two sites exchange only what has changed, report once for all buckets, and switch roles in one row.
 pub const SITE_CHANGES_FORMAT: u8 = 5;
-/// A gateway that is not a voter sends the fragments of an upload itself, and uploads of any length are sent as fragments.
-pub const GATEWAY_FRAGMENTS_FORMAT: u8 = 5;
 
 /// Expiry can be [paused](crate::expiry). Every restored or salvaged cluster has at least this format.
 pub const EXPIRY_PAUSE_FORMAT: u8 = 6;

@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use futures::future::try_join_all;
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::format::LIST_SHARDS_FORMAT;
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::object::Upload;
 use holdfast_wire::placement::{self, HashRange};
@@ -52,7 +51,7 @@ impl RouterCore {
                 // A shard responds only if it holds exactly the expected range, so the responses cover the request
                 // without gaps or overlaps. The first failure cancels the other requests.
                 let asked = async {
-                    if shards.len() > 1 && read.page_limit().is_some() && self.view().has_format(LIST_SHARDS_FORMAT) {
+                    if shards.len() > 1 && read.page_limit().is_some() {
                         Box::pin(self.ask_nodes(&shards, modes, read, deadline)).await
                     } else {
                         self.ask_each_shard(&shards, modes, read, &[], deadline).await

@@ -1,6 +1,5 @@
 //! Uploads that are stored directly as fragments: their plan, the reasons for copies instead, and the two requests of a
-//! gateway that sends the fragments itself. Nodes know these from
-//! [`GATEWAY_FRAGMENTS_FORMAT`](holdfast_wire::format::GATEWAY_FRAGMENTS_FORMAT) on.
+//! gateway that sends the fragments itself.
 
 use std::collections::BTreeMap;
 

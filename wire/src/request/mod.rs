@@ -78,8 +78,7 @@ pub enum Request {
     Feed(FeedRequest),
     /// The same as [`Root`](Self::Root). Only release 0.2.0 sends it, for anonymous clients.
     AnonymousRoot(RootRequest),
-    /// A listing of several shards. The response is their merged page, and any shard's error fails the request. Only
-    /// for a cluster with [`LIST_SHARDS_FORMAT`](crate::format::LIST_SHARDS_FORMAT).
+    /// A listing of several shards. The response is their merged page, and any shard's error fails the request.
     ListShards(ListShards),
     /// A download that follows a [`ReadPlan`] still lasts, so the node renews the leases of these blobs on itself and
     /// on the members of `group`. Any node; the response is `Done`.

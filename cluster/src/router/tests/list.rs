@@ -4,9 +4,10 @@ use holdfast_wire::error::CallError;
 use holdfast_wire::object::Summary;
 use holdfast_wire::placement::HashRange;
 use holdfast_wire::request::{
-    ListFrom, ListObjects, ListPage, ListUploads, ListVersions, Read, ReadRequest, VersionPage,
+    ListFrom, ListObjects, ListPage, ListShards, ListUploads, ListVersions, Read, ReadRequest, VersionPage,
 };
 
+use super::node_list::shards_in;
 use super::*;
 use crate::fake::{err, object};
 
@@ -21,12 +22,20 @@ fn page(keys: &[String], more: bool) -> ListPage {
     ListPage { objects, prefixes: Vec::new(), more }
 }
 
+/// The read that a request makes of one shard or of several.
+fn listing(request: &Request) -> Option<&Read> {
+    match request {
+        Request::Read(ReadRequest { read, .. }) | Request::ListShards(ListShards { read, .. }) => Some(read),
+        _ => None,
+    }
+}
+
 /// Every shard holds three keys that carry its number.
 fn shard_page(request: &Request) -> ScriptedReply {
-    let Request::Read(ReadRequest { group, read: Read::List(list), .. }) = request else {
-        return ScriptedReply::Soundly;
-    };
-    let keys: Vec<_> = (0..3).map(|at| format!("{at}-{group}")).collect();
+    let Some(Read::List(list)) = listing(request) else { return ScriptedReply::Soundly };
+    let keys_of = |group: GroupId| (0..3).map(move |at| format!("{at}-{group}"));
+    let mut keys: Vec<_> = shards_in(request).into_iter().flat_map(keys_of).collect();
+    keys.sort();
     let shown = keys.len().min(list.limit as usize);
     ok(Response::Listed(page(&keys[..shown], shown < keys.len())))
 }
@@ -56,14 +65,15 @@ async fn a_prefix_with_a_root_directory_asks_one_shard() {
     let [Request::Read(read)] = &calls[..] else { panic!("{calls:?}") };
     assert_eq!(read.group, bench.shard("logs/2026"));
     bench.router.list(&bench.bucket, RequestModes::default(), list(&bench.bucket, "logs", 10)).await.unwrap();
-    assert_eq!(bench.fleet.calls(), 9);
+    let calls: Vec<_> = bench.fleet.nodes.iter().flat_map(|node| node.calls()).collect();
+    assert_eq!(calls.iter().flat_map(shards_in).count(), 9);
 }
 
 #[tokio::test(start_paused = true)]
 async fn one_shard_that_fails_fails_the_listing() {
     let bench = bench(3).await;
-    bench.fleet.script(|_, request| match request {
-        Request::Read(read) if read.group == GroupId(2) => err(CallError::NotFresh),
+    bench.fleet.script(|_, request| match listing(request) {
+        Some(_) if shards_in(request).contains(&GroupId(2)) => err(CallError::NotFresh),
         _ => shard_page(request),
     });
     let (page, took) =
@@ -103,10 +113,8 @@ async fn a_page_without_an_end_is_refused() {
 async fn a_bucket_made_anew_is_listed_under_its_new_id() {
     let bench = bench(2).await;
     bench.fleet.put_bucket(bucket(8, "bucket"));
-    bench.fleet.script(|_, request| match request {
-        Request::Read(ReadRequest { read: Read::List(list), .. }) if list.bucket.0 != 8 => {
-            ok(Response::NotRead(NotRead::NoSuchBucket))
-        }
+    bench.fleet.script(|_, request| match listing(request) {
+        Some(Read::List(list)) if list.bucket.0 != 8 => ok(Response::NotRead(NotRead::NoSuchBucket)),
         _ => shard_page(request),
     });
     let page = bench.router.list(&bench.bucket, RequestModes::default(), list(&bench.bucket, "", 9)).await.unwrap();
@@ -119,12 +127,15 @@ async fn a_bucket_made_anew_is_listed_under_its_new_id() {
 #[tokio::test(start_paused = true)]
 async fn uploads_are_listed_over_all_shards() {
     let bench = bench(3).await;
-    bench.fleet.script(|_, request| match request {
-        Request::Read(ReadRequest { group, read: Read::ListUploads(_), .. }) => ok(Response::Uploads {
-            uploads: vec![],
-            prefixes: vec!["a/".to_owned(), format!("b{group}/")],
-            more: false,
-        }),
+    bench.fleet.script(|_, request| match listing(request) {
+        Some(Read::ListUploads(list)) => {
+            let mut prefixes = vec!["a/".to_owned()];
+            prefixes.extend(shards_in(request).into_iter().map(|group| format!("b{group}/")));
+            prefixes.sort();
+            let more = prefixes.len() > list.limit as usize;
+            prefixes.truncate(list.limit as usize);
+            ok(Response::Uploads { uploads: vec![], prefixes, more })
+        }
         _ => ScriptedReply::Soundly,
     });
     let (prefix, delimiter, after) = (String::new(), Some("/".to_owned()), None);
@@ -139,7 +150,7 @@ async fn versions_and_uploads_of_a_bucket_made_anew_are_listed_under_its_new_id(
     let bench = bench(2).await;
     bench.fleet.put_bucket(bucket(8, "bucket"));
     bench.fleet.script(|_, request| {
-        let Request::Read(ReadRequest { read, .. }) = request else { return ScriptedReply::Soundly };
+        let Some(read) = listing(request) else { return ScriptedReply::Soundly };
         match read {
             Read::ListVersions(list) if list.bucket.0 == 8 => ok(Response::ListedVersions(VersionPage::default())),
             Read::ListUploads(list) if list.bucket.0 == 8 => {

@@ -2,8 +2,6 @@
 
 use holdfast_wire::bucket::ReadMode;
 use holdfast_wire::error::CallError;
-use holdfast_wire::format::LIST_SHARDS_FORMAT;
-use holdfast_wire::heartbeat::Heartbeat;
 use holdfast_wire::id::NodeId;
 use holdfast_wire::placement::{HashRange, Placement, range_of_prefix};
 use holdfast_wire::request::{Freshness, ListFrom, ListObjects, ListPage};
@@ -14,7 +12,7 @@ use crate::fake::{err, object};
 const FOLDER: &str = "docker/";
 
 /// A cluster whose shards divide [`FOLDER`] evenly. Each has three voters and one key.
-async fn divided(nodes: u64, shards: u64, format: u8) -> Bench {
+async fn divided(nodes: u64, shards: u64) -> Bench {
     let nested = Bucket { placement: Placement::Nested { arc: 0 }, ..bucket(7, "bucket") };
     let folder = range_of_prefix(nested.id, nested.placement, FOLDER);
     let start = |at: u64| folder.first + at * (folder.last - folder.first + 1) / shards;
@@ -30,14 +28,11 @@ async fn divided(nodes: u64, shards: u64, format: u8) -> Bench {
             place.voters = (0..3).map(|seat| NodeId(1 + (u64::from(place.group.0) + seat) % nodes)).collect();
         }
     });
-    for node in &fleet.nodes {
-        node.say(Heartbeat { cluster_format: Some(format), ..node.heartbeat() });
-    }
     fleet.script(|_, request| page(request));
     Bench { bucket: nested, ..bench_of(fleet, None).await }
 }
 
-fn shards_in(request: &Request) -> Vec<GroupId> {
+pub(super) fn shards_in(request: &Request) -> Vec<GroupId> {
     match request {
         Request::Read(read) => vec![read.group],
         Request::ListShards(list) => list.shards.iter().map(|shard| shard.group).collect(),
@@ -65,28 +60,24 @@ impl Bench {
 
 /// Run it with `--nocapture` for the table in docs/results/benchmarks.md.
 #[tokio::test(start_paused = true)]
-async fn a_listing_sends_one_request_to_each_node_once_the_cluster_is_finalized() {
-    for (nodes, format) in [(3, LIST_SHARDS_FORMAT - 1), (3, LIST_SHARDS_FORMAT), (12, LIST_SHARDS_FORMAT)] {
+async fn a_listing_sends_one_request_to_each_node() {
+    for nodes in [3, 12] {
         for shards in [1, 16, 256] {
-            let bench = divided(nodes, shards as u64, format).await;
+            let bench = divided(nodes, shards as u64).await;
             assert_eq!(bench.count_keys(RequestModes::default()).await, Ok(shards));
 
             let requests = bench.requests();
             let reads = requests.iter().flat_map(shards_in).count();
-            println!("format {format}, {nodes} nodes, {shards} shards: {} requests, {reads} reads", requests.len());
+            println!("{nodes} nodes, {shards} shards: {} requests, {reads} reads", requests.len());
             assert_eq!(reads, shards);
-            if format < LIST_SHARDS_FORMAT {
-                assert!(requests.iter().all(|request| matches!(request, Request::Read(_))));
-            } else {
-                assert!(bench.fleet.nodes.iter().all(|node| node.calls().len() <= 1));
-            }
+            assert!(bench.fleet.nodes.iter().all(|node| node.calls().len() <= 1));
         }
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn each_shard_is_asked_for_its_own_range_and_freshness() {
-    let bench = divided(3, 16, LIST_SHARDS_FORMAT).await;
+    let bench = divided(3, 16).await;
     let seq = Seq { group: GroupId(2), index: 41 };
     bench.count_keys(RequestModes { read: Some(ReadMode::Session), seq: Some(seq), ack: None }).await.unwrap();
 
@@ -105,7 +96,7 @@ async fn each_shard_is_asked_for_its_own_range_and_freshness() {
 #[tokio::test(start_paused = true)]
 async fn the_shards_of_a_node_that_fails_or_hangs_are_read_elsewhere() {
     for hangs in [false, true] {
-        let bench = divided(3, 256, LIST_SHARDS_FORMAT).await;
+        let bench = divided(3, 256).await;
         bench.fleet.node(2).script(move |_| if hangs { ScriptedReply::Never } else { err(CallError::NotFresh) });
         let (keys, took) = timed(bench.count_keys(RequestModes::default())).await;
         assert_eq!((keys, bench.fleet.node(2).calls().len()), (Ok(256), 1));
@@ -115,7 +106,7 @@ async fn the_shards_of_a_node_that_fails_or_hangs_are_read_elsewhere() {
 
 #[tokio::test(start_paused = true)]
 async fn one_shard_that_fails_everywhere_fails_the_listing() {
-    let bench = divided(3, 16, LIST_SHARDS_FORMAT).await;
+    let bench = divided(3, 16).await;
     let fails = |request: &Request| shards_in(request).contains(&GroupId(5));
     bench.fleet.script(move |_, request| if fails(request) { err(CallError::NotFresh) } else { page(request) });
     let keys = bench.count_keys(RequestModes::default()).await;

@@ -1,7 +1,6 @@
 //! A listing of a folder that splits have divided.
 
 use holdfast_cluster::router::{RequestModes, Router};
-use holdfast_wire::format::LIST_SHARDS_FORMAT;
 use holdfast_wire::placement::range_of_prefix;
 use holdfast_wire::request::{ListFrom, ListObjects, ListPage};
 
@@ -49,7 +48,6 @@ async fn sixteen_shards_give_the_pages_of_one_with_a_request_to_each_node() {
         cluster.until("all are split", || shards_of_folder(&cluster, &bucket).len() == shards).await;
         sleep(Duration::from_secs(1)).await;
     }
-    assert!(router.membership().view().has_format(LIST_SHARDS_FORMAT));
 
     let requests = || router.metrics().reads.load(Ordering::Relaxed);
     for ((delimiter, limit), expected) in pages.into_iter().zip(undivided) {

@@ -1,7 +1,6 @@
 //! A gateway gathers the fragments of a download itself.
 
 use holdfast_cluster::router::{RequestModes, Router};
-use holdfast_wire::format::GATHER_FORMAT;
 use holdfast_wire::request::{PlannedRun, ReadPlan};
 
 use super::overwritten::whole_object;
@@ -56,7 +55,6 @@ impl CodedStand {
     async fn gateway(&self) -> Router {
         let router = self.stand.cluster.router();
         sleep(Duration::from_secs(1)).await;
-        assert!(router.membership().view().has_format(GATHER_FORMAT));
         router
     }
 

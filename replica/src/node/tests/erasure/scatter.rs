@@ -3,7 +3,6 @@
 use futures::stream::{self, BoxStream};
 use futures::{FutureExt, StreamExt};
 use holdfast_cluster::router::{RequestModes, RouteError, Router};
-use holdfast_wire::format::GATEWAY_FRAGMENTS_FORMAT;
 use tokio::sync::oneshot;
 
 use super::*;
@@ -28,7 +27,7 @@ impl Cluster {
         let is_settled = || {
             let view = router.membership().view();
             let alive = view.nodes().filter(|node| node.alive(Instant::now())).count();
-            alive == self.running().count() && view.has_format(GATEWAY_FRAGMENTS_FORMAT)
+            alive == self.running().count()
         };
         self.until("the gateway knows the cluster", is_settled).await;
         router
