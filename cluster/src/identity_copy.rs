@@ -14,6 +14,9 @@ pub struct IdentityCopy {
     pub(crate) changing: tokio::sync::Mutex<()>,
 }
 
+// For a read without identities.
+holdfast_wire::needed_for_protocol!(5);
+
 /// The result of a linearizable read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IdentityRead {

@@ -54,6 +54,7 @@ pub fn is_short_of(waits: &Waits, resource: Resource) -> bool {
 
 /// Whether a node is slow or short of any resource. An older release reports only its syncs.
 pub fn is_strained(load: &Load) -> bool {
+    holdfast_wire::needed_for_protocol!(5);
     let Some(pressure) = &load.pressure else { return load.sync_us / 1000 >= WAIT_LIMIT_MS };
     pressure.slow.is_some() || RESOURCES.iter().any(|resource| is_short_of(&pressure.waits, *resource))
 }

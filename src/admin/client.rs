@@ -97,6 +97,7 @@ impl AdminClient {
 
     /// Reads all pages of a [`BucketListing`]. Release 0.2.0 responds with the whole list instead.
     pub async fn get_pages<T: DeserializeOwned>(&self, path: &str) -> Result<T, ClientError> {
+        holdfast_wire::needed_for_protocol!(5);
         let separator = if path.contains('?') { '&' } else { '?' };
         let mut all = Vec::new();
         let mut next = Some(String::new());

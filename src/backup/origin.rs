@@ -46,6 +46,9 @@ impl BackupOrigin for AdminClient {
     }
 
     async fn loss(&self, blob: &ListedBlob, attempt: usize) -> Result<Option<MissingCause>, ClientError> {
+        // For a server without the route.
+        holdfast_wire::needed_for_protocol!(5);
+
         match self.get(&format!("/v1/backup/groups/{}/blobs/{}/loss{}", blob.group, blob.id, query(attempt))).await {
             Ok(BlobLoss { lost: Some(true) }) => Ok(Some(MissingCause::Lost)),
             Ok(BlobLoss { lost: Some(false) }) => Ok(Some(MissingCause::Unreachable)),

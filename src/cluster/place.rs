@@ -46,6 +46,7 @@ impl Cluster {
 
     /// Whether the cluster is known to have never had a node with this ID. A root leader of 0.3.0 does not tell.
     pub async fn has_never_had(&self, node: NodeId) -> Result<bool, CallError> {
+        holdfast_wire::needed_for_protocol!(5);
         let ask = |leader: Arc<NodeLink>, within| async move {
             match self.call_node::<_, NodeId>(leader.node, NEXT_NODE_ID, &(), within).await {
                 Err(CallError::Malformed { .. }) => Ok(false),

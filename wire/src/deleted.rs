@@ -91,6 +91,9 @@ pub struct PurgedQuery {
     pub prefix: String,
 }
 
+// For a report without gaps.
+crate::needed_for_protocol!(5);
+
 /// What a node knows about recent purges.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PurgeReport {

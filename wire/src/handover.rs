@@ -7,6 +7,9 @@ use crate::placement::HashRange;
 use crate::request::TrailingField;
 use crate::split::Split;
 
+// For a request without evidence.
+crate::needed_for_protocol!(5);
+
 /// Asks a group's leader to run the handover test for a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HandoverRequest {

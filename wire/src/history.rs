@@ -226,6 +226,9 @@ pub enum HistoryResponse {
     Unreadable(Option<Vec<BlobId>>),
 }
 
+// For the response of 0.3.0, which has no entries for the steps.
+crate::needed_for_protocol!(5);
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RewindPlan {
     /// Few enough for one [`Rewind`]. It may be empty although more pages follow.

@@ -10,6 +10,9 @@ use tokio::time::Instant;
 use super::demand::{Demand, DiskSet, WorkKind};
 use super::window::DiskWindow;
 
+// For `Unmeasured`.
+holdfast_wire::needed_for_protocol!(5);
+
 /// What the heartbeats say about a node's disk.
 #[derive(Clone, Copy, Debug, Default)]
 pub enum DiskReport {

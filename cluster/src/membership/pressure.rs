@@ -21,6 +21,7 @@ impl MembershipView {
         }
 
         // An older release reports no verdict, but raises its sync time while its disk is slow.
+        holdfast_wire::needed_for_protocol!(5);
         let live = || self.nodes().filter_map(|other| self.alive(other.link.node, now));
         let faster = live().filter(|other| other.load.sync_us <= load.sync_us / SLOWDOWN);
         (is_strained(load) && faster.count() > live().count() / 2).then_some(Resource::DiskWrites)

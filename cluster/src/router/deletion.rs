@@ -83,6 +83,8 @@ impl Deletion {
         view: &MembershipView,
     ) -> Self {
         let format = view.nodes().filter_map(|node| node.heard.as_ref()?.heartbeat.cluster_format).max();
+        // A retry may reach a gateway of an unfinalized 0.3.0, which forms the other chunks.
+        holdfast_wire::needed_for_protocol!(5);
         let has_fixed_chunks = once.is_some() && format >= Some(FIXED_CHUNKS_FORMAT);
         if !has_fixed_chunks {
             entries.retain(|entry| entry.planned.is_some());

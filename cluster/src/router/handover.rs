@@ -23,6 +23,9 @@ impl Router {
     /// # Errors
     /// Fails if no leader responds in time, or if the leader runs a release that does not verify copies.
     pub async fn handover(&self, request: HandoverRequest) -> Result<Handover, CallError> {
+        // For a response without `unverified`.
+        holdfast_wire::needed_for_protocol!(5);
+
         let needs_verification = request.evidence.0 != Some(Evidence::Queues);
         match self.ask_leader(request.group, &Request::Handover(request), Instant::now() + TIMEOUT).await? {
             Response::Handover(handover) if needs_verification && handover.unverified.0.is_none() => {

@@ -16,6 +16,7 @@ impl Router {
         point: u64,
         query: HistoryQuery,
     ) -> Result<Option<(HistoryResponse, HashRange)>, RouteError> {
+        holdfast_wire::needed_for_protocol!(5);
         let shard = self.read_at(point, &Read::History(query)).await?;
         match shard.result.map(|(response, ..)| response) {
             Ok(Response::History(response)) => Ok(Some((*response, shard.range))),

@@ -121,6 +121,7 @@ impl RouterCore {
         }
         let mut reports = join_all(queries).await;
 
+        holdfast_wire::needed_for_protocol!(5);
         if len >= UNREPORTED_RATE && reports.contains(&ProgressReport::Unsupported) {
             let assumed_end = since + Duration::from_secs(len / UNREPORTED_RATE);
             reports.push(ProgressReport::Advanced(assumed_end.min(Instant::now())));

@@ -47,6 +47,9 @@ impl Router {
 
     /// Whether the root group understands [`read_site`](Self::read_site).
     pub fn has_site_changes(&self) -> bool {
+        // An unfinalized 0.3.0 has only the site protocol without pages.
+        holdfast_wire::needed_for_protocol!(5);
+
         self.site_format() >= SITE_CHANGES_FORMAT
     }
 

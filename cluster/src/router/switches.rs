@@ -22,6 +22,7 @@ impl Router {
     }
 
     pub async fn expiry(&self) -> Result<ExpirySwitch, CallError> {
+        holdfast_wire::needed_for_protocol!(5);
         match self.read_switch(RootRequest::Expiry).await {
             Ok(Response::Expiry(switch)) => Ok(switch),
             Ok(_) => Err(unexpected_response()),

@@ -251,6 +251,7 @@ pub async fn put_tagging(
 
 /// Refuses [`Bucket::RENAMES_TAG`] until the cluster is finalized, because release 0.2.0 refuses tag sets that have it.
 async fn check_renames_tag(s3: &S3Service, tags: &[(String, String)]) -> S3Result<()> {
+    holdfast_wire::needed_for_protocol!(5);
     let tag = Bucket::RENAMES_TAG;
     if tags.iter().any(|(name, _)| name == tag) && !s3.router.reaches_format(EARLY_SPLIT_FORMAT).await {
         return Err(s3_error!(

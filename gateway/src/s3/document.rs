@@ -50,6 +50,7 @@ impl S3Service {
             return Ok(());
         }
 
+        holdfast_wire::needed_for_protocol!(5);
         let is_finalized = self.router.membership().view().has_format(STATED_DEFAULTS_FORMAT);
         if is_finalized { self.store_document(bucket, kind, text).await } else { Ok(()) }
     }

@@ -137,6 +137,9 @@ async fn created_upload(
     own: UploadId,
     initiated_ms: u64,
 ) -> Result<UploadId, RouteError> {
+    // A cluster that 0.4.0 has not finalized still has format 5.
+    holdfast_wire::needed_for_protocol!(6);
+
     match s3.router.list_parts(bucket, key, own, u16::MAX, 1).await {
         Err(RouteError::NotRead(NotRead::NoSuchUpload)) => {}
         open => return open.map(|_| own),

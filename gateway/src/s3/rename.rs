@@ -111,6 +111,8 @@ pub async fn object(s3: &S3Service, mut req: S3Request<RenameObjectInput>) -> S3
 async fn mark_bucket(s3: &S3Service, bucket: &Bucket) {
     let is_needed =
         matches!(bucket.placement, Placement::Nested { .. }) && bucket.document(Document::Renames).is_none();
+    // For the check of the format.
+    holdfast_wire::needed_for_protocol!(5);
     if !is_needed || !s3.router.membership().view().has_format(EARLY_SPLIT_FORMAT) {
         return;
     }

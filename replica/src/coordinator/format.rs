@@ -36,5 +36,6 @@ pub async fn finalize(
 
 /// Answers the requests with which release 0.2.0 raised the format. They never finalize the cluster.
 pub async fn confirm_baseline(coordinator: &Coordinator, deadline: Instant) -> Result<Response, CallError> {
+    holdfast_wire::needed_for_protocol!(5);
     coordinator.member.group(GroupId::ROOT)?.raise_format(BASELINE, deadline).await.map(|()| Response::Done)
 }

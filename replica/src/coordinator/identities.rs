@@ -45,6 +45,9 @@ pub fn read_settings(index: &Index, copy: IdentityStamp) -> Result<Response, Cal
     Ok(Response::SiteSettings(Box::new(settings), Box::new(update)))
 }
 
+// For an attempt without a caller.
+holdfast_wire::needed_for_protocol!(5);
+
 /// One attempt at a change.
 pub struct ChangeAttempt {
     pub request: RequestId,

@@ -40,6 +40,9 @@ pub fn known_bucket(coordinator: &Coordinator, name: &BucketName) -> Result<Resp
 }
 
 pub async fn buckets(coordinator: &Coordinator, deadline: Instant) -> Result<Response, CallError> {
+    // Release 0.3.0 asks for this list until it has heard every node.
+    holdfast_wire::needed_for_protocol!(5);
+
     let buckets = fresh(coordinator, deadline).await?.index().buckets();
     let visible = buckets.iter().filter(|bucket| bucket.state != BucketState::Creating);
     Ok(Response::Buckets(visible.map(|bucket| (**bucket).clone()).collect()))

@@ -85,6 +85,7 @@ pub fn sources(custody: &Custody, BlobQuery { group, blob }: BlobQuery) -> Vec<P
 
 /// Handles [`INTACT_PATH`]. A fragment counts too: a node that asks this way lags, and must not take the blob for lost.
 pub async fn has_intact_copy(custody: &Custody, ask: BlobQuery) -> Result<bool, CallError> {
+    holdfast_wire::needed_for_protocol!(5);
     Ok(intact_form(custody, ask).await?.is_some())
 }
 
@@ -93,6 +94,7 @@ pub async fn intact_form(
     custody: &Custody,
     BlobQuery { group, blob }: BlobQuery,
 ) -> Result<Option<BlobForm>, CallError> {
+    holdfast_wire::needed_for_protocol!(5);
     if custody.blobs.is_damaged(group, blob) {
         return Ok(None);
     }

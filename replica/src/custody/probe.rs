@@ -108,6 +108,7 @@ async fn is_readable(
 }
 
 async fn ask(custody: &Custody, node: NodeId, probe: Probe) -> Result<(NodeId, ProbedFile), CallError> {
+    holdfast_wire::needed_for_protocol!(5);
     let within = probe.read_time + TIMEOUT;
     let probed = match custody.member.ask_peer(node, PROBE, &probe, within).await {
         // Release 0.3.0 can only read the whole file.

@@ -147,6 +147,7 @@ impl MemberLink {
 
     /// Waits for [`PROBE_INTERVAL`], and queries the member. Release 0.3.0 responds, but reports nothing.
     async fn probe_later(&self) -> Result<Option<AppendProgress>, CallError> {
+        holdfast_wire::needed_for_protocol!(5);
         sleep(PROBE_INTERVAL).await;
         match self.ask_ahead(APPEND_PROGRESS, &self.network.group).await {
             Err(CallError::Malformed { .. }) => Ok(None),

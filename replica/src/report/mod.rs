@@ -94,6 +94,9 @@ pub struct ReportedSettings {
     pub memory_limit: Option<u64>,
 }
 
+// For the sync time that includes the wait for a slow disk.
+holdfast_wire::needed_for_protocol!(5);
+
 impl Reporter {
     /// Why the node is not ready to serve requests; `None` if it is ready.
     pub fn not_ready(&self) -> Option<String> {

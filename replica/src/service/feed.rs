@@ -74,6 +74,8 @@ pub async fn handle(handler: &Handler, request: FeedRequest) -> Result<FeedRespo
             Ok(FeedResponse::Lost { range: view.range().unwrap_or(HashRange::ALL), positions })
         }
         FeedRequest::Status { group, bucket } => {
+            // An unfinalized 0.3.0 may ask for all buckets at once.
+            holdfast_wire::needed_for_protocol!(5);
             feeds.status(&*confirmed(handler, group).await?, bucket).map(FeedResponse::Status)
         }
         FeedRequest::Select { group, selection } => {

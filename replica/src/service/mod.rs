@@ -135,6 +135,8 @@ async fn answer(handler: Arc<Handler>, request: Request, body: Body) -> ServiceR
             done(Box::pin(read::list_shards(&handler, list, deadline)).await?)
         }
         Request::Root(request) | Request::AnonymousRoot(request) => {
+            // For `AnonymousRoot`, which then remains only as a placeholder.
+            holdfast_wire::needed_for_protocol!(5);
             handler.divergence.check(GroupId::ROOT)?;
             let deadline = coordinator::deadline(&handler.member, DEFAULT_TIMEOUT);
             done(Box::pin(place::handle_root(&handler, request, deadline)).await?)

@@ -92,6 +92,7 @@ async fn make_in_turn(
 /// Handles a request to the root group. Older releases send drains and removals this way. They have no flag for shared
 /// zones, so they get the best place that there is, and may wait for a node that is down.
 pub async fn handle_root(handler: &Handler, request: RootRequest, deadline: Instant) -> Result<Response, CallError> {
+    holdfast_wire::needed_for_protocol!(5);
     let (request, change) = match request {
         RootRequest::DrainNode { request, node, drain: true } => (request, PlacementChange::Drain(vec![node])),
         RootRequest::RemoveNode { request, node } => (request, PlacementChange::Remove(node)),

@@ -192,6 +192,8 @@ async fn answer(handler: &Handler, group: &Arc<RaftGroup>, read: Read, asked: Op
             }
         }
         Read::Usage { bucket } => {
+            // An unfinalized 0.3.0 may ask for all buckets at once.
+            holdfast_wire::needed_for_protocol!(5);
             let usages = match bucket {
                 Some(bucket) => vec![BucketUsage { bucket, usage: index.usage(bucket) }],
                 None => index.usages(),

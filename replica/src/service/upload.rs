@@ -170,6 +170,8 @@ fn followers(handler: &Handler, group: &RaftGroup, sets: &[BTreeSet<u64>]) -> Ve
     let mut newcomers = next.iter().filter(|node| !voters.contains(node));
     let near = newcomers.all(|node| status(node).is_some_and(|status| keeps_up(&status, group.applied())));
     let learners = next.iter().filter(|node| !voters.contains(node) && status(node).is_some());
+    // For `needs_hash`.
+    holdfast_wire::needed_for_protocol!(5);
     let part = |node: &NodeId| FollowerRole {
         votes: voters.contains(node),
         awaited: near && next.contains(node),

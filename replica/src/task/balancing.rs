@@ -107,6 +107,7 @@ impl Balancing {
         match member.ask_peer::<_, Balance>(leader.node.id, BALANCE, &None::<bool>, TIMEOUT).await {
             Ok(balance) => {
                 // A leader of an earlier release knows no machines, so it only fills gaps.
+                holdfast_wire::needed_for_protocol!(5);
                 let is_news = |(node, _): &(NodeId, _)| balance.domains.0.is_some() || !known.contains_key(node);
                 self.adopt_domains(balance.known_domains().into_iter().filter(is_news));
             }

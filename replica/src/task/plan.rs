@@ -157,6 +157,7 @@ impl PlannerHistory {
         let layout = root.index().layout();
         let nodes = planner.balancing.collect_figures(&layout).await?;
         // The previous release neither counts writes nor keeps directories with renames whole.
+        holdfast_wire::needed_for_protocol!(5);
         let is_finalized = root.index().format() >= EARLY_SPLIT_FORMAT;
         if is_finalized {
             let work =

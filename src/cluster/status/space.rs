@@ -26,6 +26,9 @@ pub struct UsableSpace {
     pub may_shrink: bool,
 }
 
+// For `OfNode`.
+holdfast_wire::needed_for_protocol!(5);
+
 /// Identifies the file system with a node's blobs.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum FileSystem<'a> {

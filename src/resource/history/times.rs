@@ -26,6 +26,7 @@ impl BucketTimes {
         let responses = admin.cluster.every_shard(&Read::History(HistoryQuery::Times(bucket.id))).await;
         let own_ms = admin.seams.clock.unix_millis();
         // A leader runs release 0.3.0.
+        holdfast_wire::needed_for_protocol!(5);
         if matches!(responses, Err(OperationError::Call { error: CallError::Malformed { .. }, .. })) {
             return Ok(Self { now_ms: own_ms, is_in_doubt: false, setbacks: Vec::new() });
         }

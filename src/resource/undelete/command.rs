@@ -177,6 +177,7 @@ fn next_pending<'a>(
 
 /// `None` if the server refuses, as release 0.3.0 does.
 async fn start_time(api: &ApiConnection, bucket: &str) -> Result<Option<String>, ClientError> {
+    holdfast_wire::needed_for_protocol!(5);
     match api.client.get::<RestoreStart>(&format!("{bucket}/undelete")).await {
         Ok(start) => Ok(Some(start.started)),
         Err(error @ ClientError::Unreachable { .. }) => Err(error),

@@ -83,6 +83,7 @@ pub enum ProgressReport {
 impl ProgressReport {
     /// Queries a node. A sender cannot see what happens to the bytes in a socket's buffers, nor the steps of a fallback.
     pub async fn query(node: &dyn Service, blob: BlobId) -> Self {
+        holdfast_wire::needed_for_protocol!(5);
         let sent = Instant::now();
         let request = node.exchange(PROGRESS, encode(&blob), Body::empty(), REPORT_TIMEOUT);
         let Ok(response) = timeout(REPORT_TIMEOUT, request).await else { return Self::Unanswered };

@@ -35,6 +35,7 @@ pub enum PlannedRun {
 impl ReadPlan {
     /// The same plan without [`PlannedRun::Blobs`], which older releases cannot decode.
     pub fn with_single_blobs(self) -> Self {
+        crate::needed_for_protocol!(5);
         let mut runs = Vec::new();
         for run in self.runs {
             match run {

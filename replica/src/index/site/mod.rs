@@ -102,6 +102,7 @@ impl Index {
     /// Root: the link as gateways poll it. One of release 0.2.0 would take an [abridged](SiteLink::abridged) list of
     /// holds for a complete one, but a site that is paged has been finalized and has no such gateway.
     pub fn site_for_gateways(&self) -> Option<SiteLink> {
+        holdfast_wire::needed_for_protocol!(5);
         let link = self.site()?;
         Some(if self.is_site_paged() { link.abridged() } else { (*link).clone() })
     }

@@ -83,6 +83,7 @@ fn vote(wait_ms: u32, limit_ms: u32, peers: impl Iterator<Item = (u32, bool)>) -
 
 /// A peer's waits. An older release reports only the syncs of its log and its writes of blobs.
 pub fn waits_of(load: &Load) -> Waits {
+    holdfast_wire::needed_for_protocol!(5);
     if let Some(pressure) = load.pressure {
         return pressure.waits;
     }

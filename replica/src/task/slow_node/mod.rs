@@ -193,6 +193,7 @@ async fn time_task(scheduler: &Scheduler) -> Duration {
 }
 
 async fn peer_passes(member: &Member, peer: Option<NodeId>, test: DiskTest) -> bool {
+    holdfast_wire::needed_for_protocol!(5);
     let Some(peer) = peer else { return false };
     let result: Result<bool, _> = member.ask_peer(peer, disk_test::PATH, &test, disk_test::TIMEOUT).await;
     tracing::debug!(%peer, ?test, ?result, "tested the disk of a peer");

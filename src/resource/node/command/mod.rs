@@ -149,6 +149,7 @@ enum WaitMode {
 /// Finds a node that is to be drained or removed. Nodes of an older release would go ahead although that is not safe,
 /// so the client refuses too.
 fn leaving<'a>(status: &'a ClusterStatus, node: &str) -> Result<&'a NodeView, CommandError> {
+    holdfast_wire::needed_for_protocol!(5);
     let found = status.node(node).ok_or_else(|| failed(format!("node {node} does not exist")))?;
     // Dead nodes cannot be upgraded, so they do not block the removal of a dead node.
     let is_unsafe = |node: &NodeView| !node.custody && node.heartbeat_age_ms.is_some() && (node.alive || found.alive);
@@ -217,6 +218,7 @@ async fn start_drains(
     let (status, nodes) = (client.status().await?, || names.iter());
     nodes().try_for_each(|node| leaving(&status, node).map(drop))?;
     let request = DrainNode { together_with: others.to_vec(), allow_shared_zones, ..drain_request(node, true) };
+    holdfast_wire::needed_for_protocol!(5);
     match client.post(DRAIN_PATH, &request).await {
         // The previous release knows neither field.
         Err(ClientError::Invalid(_)) if allow_shared_zones || !others.is_empty() => {

@@ -81,6 +81,9 @@ async fn preview(
     report: &ReplicateReport,
     to: Option<&str>,
 ) -> Result<StartPreview, CommandError> {
+    // For a server without the preview of a bucket that is not replicated yet.
+    holdfast_wire::needed_for_protocol!(5);
+
     let (mut preview, mut compared, mut after) = (StartPreview::default(), 0, None);
     let mut throttle = ReportThrottle::default();
     loop {
