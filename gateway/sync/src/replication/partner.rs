@@ -167,6 +167,7 @@ impl Partner {
         after: Option<(String, Seq)>,
         limit: u32,
     ) -> Result<DatedRecords, ReplicationError> {
+        holdfast_wire::needed_for_protocol!(5);
         match self.call_if_known(PartnerCall::DatedRecords { after: after.clone(), limit }).await? {
             Some(PartnerResponse::DatedRecords(page)) => Ok(page),
             Some(_) => Err(unexpected_response()),
@@ -197,6 +198,7 @@ impl Partner {
 
     /// Like [`call`](Self::call); `None` if the other site runs a release that does not know the call.
     pub(super) async fn call_if_known(&self, call: PartnerCall) -> Result<Option<PartnerResponse>, ReplicationError> {
+        holdfast_wire::needed_for_protocol!(5);
         match self.call(call).await {
             Err(error) if is_unknown_call(&error) => Ok(None),
             response => response.map(Some),

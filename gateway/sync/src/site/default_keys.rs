@@ -112,6 +112,7 @@ impl SiteReplicator {
     /// A standby of release 0.2.0 tries a key only in the rehearsal of a bucket. That also fails if the key does at this
     /// site, or if the bucket exceeds its quota.
     async fn try_at_older_standby(&self, buckets: &[&Bucket], local_error: Option<&str>, readiness: &mut Readiness) {
+        holdfast_wire::needed_for_protocol!(5);
         let subject = subject(buckets);
         if let Some(cause) = local_error {
             readiness.warnings.push(format!(

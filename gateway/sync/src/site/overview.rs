@@ -87,6 +87,7 @@ impl SiteOverview {
     }
 
     async fn read_all(router: &Router, link: SiteLink, within: Duration) -> Result<Self, RouteError> {
+        holdfast_wire::needed_for_protocol!(5);
         let buckets = router.buckets().await?;
         let progress = router.replications(ProgressSelection::All).await?;
         let shards = feeds_of(router, buckets.iter().collect(), within).await;

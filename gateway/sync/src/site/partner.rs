@@ -66,6 +66,7 @@ impl SitePartner {
 
     /// Like [`call`](Self::call), for a call that an older release cannot read. Returns `None` in that case.
     pub async fn call_if_known(&self, call: SiteCall) -> Result<Option<SiteAnswer>, SiteError> {
+        holdfast_wire::needed_for_protocol!(5);
         match self.call(call).await {
             Ok((_, answer)) => Ok(Some(answer)),
             Err(SiteError::Unreadable(_)) => Ok(None),
@@ -75,6 +76,7 @@ impl SitePartner {
 
     /// Like [`probe`](Self::probe). The state of a site that runs release 0.2.0 is the default.
     pub async fn probe_state(&self) -> Result<(SitePeer, PartnerState), SiteError> {
+        holdfast_wire::needed_for_protocol!(5);
         let outgoing = request().header(READS_STATE, HeaderValue::from_static("1"));
         let response = self.send(SiteCall::Probe, outgoing).await?;
         Ok((response.report, response.state.0.unwrap_or_default()))

@@ -28,6 +28,7 @@ impl SiteReplicator {
 
     /// Makes one attempt. Whatever is in the way, the whole snapshot is the remedy.
     pub(super) async fn adopt_changes(&self, changes: &PlainChanges) -> Result<SiteAnswer, SiteError> {
+        holdfast_wire::needed_for_protocol!(5);
         let own = self.router().site_settings().await?;
         let sealed = changes.seal(&self.seal, &*self.replicator.seams().random, &own.identities);
         let Some(mut adoption) = sealed.and_then(|sealed| own.plan_changes(&changes.bare, changes.base, sealed)) else {

@@ -86,6 +86,7 @@ impl SiteReplicator {
         if self.router().has_site_changes() && state.format >= SITE_CHANGES_FORMAT {
             return Ok((pull_pages(&partner, own).await?, true));
         }
+        holdfast_wire::needed_for_protocol!(5);
         let (report, SiteAnswer::Snapshot(snapshot)) = partner.call(SiteCall::Pull(own)).await? else {
             return Err(SiteError::unexpected_response());
         };

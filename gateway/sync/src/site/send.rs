@@ -156,6 +156,8 @@ impl SiteReplicator {
 
     /// Sends a snapshot with all buckets, and with nothing that release 0.2.0 lacks.
     async fn send_snapshot(&self, partner: &SitePartner, probed: SitePeer) -> Result<SiteLink, SiteError> {
+        holdfast_wire::needed_for_protocol!(5);
+
         // It is kept only after a success, so that the whole snapshot follows any failure.
         let base = self.sent.lock().take().filter(|sent| probed.adopted == Some(sent.version));
         let (settings, bare) = self.offer_bare(probed.clone()).await?;
@@ -199,6 +201,7 @@ impl SiteReplicator {
         bare: &SiteSnapshot,
         base: Option<SentSnapshot>,
     ) -> Result<(SitePeer, SiteAnswer), SiteError> {
+        holdfast_wire::needed_for_protocol!(5);
         let is_primary = settings.link.as_ref().is_some_and(|link| link.role == SiteRole::Primary);
         if let Some(base) = base.filter(|_| is_primary) {
             let identities = [&base.identities, &settings.identities];
@@ -221,6 +224,7 @@ impl SiteReplicator {
     /// Reads the snapshot for the site that has made `report`. Fails with [`SiteRefusal::Role`] unless this site still
     /// sends.
     pub(super) async fn offer(&self, report: SitePeer) -> Result<PlainSnapshot, SiteError> {
+        holdfast_wire::needed_for_protocol!(5);
         let (settings, bare) = self.offer_bare(report).await?;
         Ok(self.whole_snapshot(&settings.identities, bare, SITE_FORMAT))
     }

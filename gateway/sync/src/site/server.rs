@@ -144,6 +144,7 @@ impl SiteReplicator {
                 return Ok(SiteAnswer::Verdict(verdict));
             }
             SiteCall::Pull(report) => {
+                holdfast_wire::needed_for_protocol!(5);
                 // The caller is fenced, and may have been salvaged or rolled back.
                 Box::pin(self.record_gaps(link, report.cluster)).await?;
                 return Ok(SiteAnswer::Snapshot(Box::new(self.offer(report).await?)));

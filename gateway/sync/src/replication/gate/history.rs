@@ -258,6 +258,7 @@ impl Replicator {
 
 /// Whether the job's worker may have announced a time that it has not stored.
 pub fn is_older_release_reporting(progress: &ReplicationProgress) -> bool {
+    holdfast_wire::needed_for_protocol!(5);
     progress.may_be_reporting() && progress.worker.is_some_and(|worker| (worker & WORKER_MARK) != WORKER_MARK)
 }
 

@@ -247,6 +247,7 @@ impl PartnerServer<'_> {
     ) -> Result<PartnerResponse, PartnerCallError> {
         let router = self.replicator.router();
         // An older release announces no time, and must not be ignored because another gateway of its site has.
+        holdfast_wire::needed_for_protocol!(5);
         if AnnouncementStamp(announcement.revision).time_ms().is_none() && announcement.era == Era::of(bucket) {
             let heard = AnnouncementStamp(self.replicator.progress_now(bucket).await?.heard_revision);
             if let Some(time_ms) = heard.time_ms() {
