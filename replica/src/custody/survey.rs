@@ -139,7 +139,7 @@ async fn survey(custody: &Custody, group: &RaftGroup, query: BlobQuery, timeout:
 
 /// Handles [`EXAMINE`].
 pub async fn examine(custody: &Custody, BlobQuery { group, blob }: BlobQuery) -> Result<BlobFileState, CallError> {
-    // A file that is being written would count as a malformed request, which a caller of 0.3.0 takes for an older release.
+    // A file that is being written would count as a malformed request, which 0.3.0 takes for an older release.
     Box::pin(custody.blobs.inherit_intact(group, blob)).await.map_err(CallError::unavailable)?;
     let file = custody.blobs.examine(group, blob).await?;
 

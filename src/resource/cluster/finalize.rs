@@ -25,9 +25,8 @@ use crate::command::{CommandError, CommandResult, failed};
 
 pub const FINALIZE_PATH: &str = "/v1/cluster/finalize";
 
-holdfast_wire::needed_for_protocol!(5);
-
 const UNKNOWN_OUTCOME: &str = "the cluster may have been finalized, so repeat the command and do not roll back";
+holdfast_wire::needed_for_protocol!(5);
 /// The error of release 0.2.0, which lacks the route.
 const UNKNOWN_ROUTE: &str = "no such resource";
 const OLDER_RELEASE: &str =

@@ -7,8 +7,8 @@
 //! ```
 //! All but the length is postcard. A reader ignores what follows the fields that it knows.
 //!
-//! The layout and the lists of groups grow with the cluster, and mostly repeat themselves. They are therefore left empty
-//! in the heartbeat, and only their changes are sent.
+//! The layout and the lists of groups grow with the cluster, and mostly repeat themselves. They are therefore left
+//! empty in the heartbeat, and only their changes are sent.
 
 use std::pin::pin;
 use std::time::Duration;
