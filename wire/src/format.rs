@@ -22,6 +22,20 @@ pub const PREVIOUS_BASELINE: u8 = BASELINE - 1;
 /// The release to which a cluster can be rolled back until it is finalized.
 pub const PREVIOUS_RELEASE: &str = "0.3.0";
 
+/// Marks code that only peers of this protocol version or an earlier one need. It stops compiling once the handshake
+/// refuses them, so the next release deletes the code. It can stand wherever an item or a statement can.
+///
+/// Code that reads stored data never expires, and has no marker.
+#[macro_export]
+macro_rules! needed_for_protocol {
+    ($last:literal) => {
+        const _: () = assert!(
+            $crate::format::BASELINE <= $last,
+            concat!("no peer speaks protocol ", $last, " any more: delete this fallback")
+        );
+    };
+}
+
 /// The path that takes the cluster's format, and returns a [`FormatReport`] once the node has adopted it. Releases
 /// before format 5 do not know it.
 pub const FORMAT_REPORT: &str = "/format";
@@ -86,17 +100,10 @@ pub const REWIND_FORMAT: u8 = 5;
 pub const LIFECYCLE_TURNS_FORMAT: u8 = 5;
 /// Several splits are prepared at once, shards are split early, and a bucket records that its clients rename objects.
 pub const EARLY_SPLIT_FORMAT: u8 = 5;
-/// Every node knows [`Request::ListShards`](crate::request::Request::ListShards).
-pub const LIST_SHARDS_FORMAT: u8 = 5;
-/// Every node knows [`Read::Gather`](crate::request::Read::Gather) and
-/// [`Request::KeepBlobs`](crate::request::Request::KeepBlobs).
-pub const GATHER_FORMAT: u8 = 5;
 /// Users and roles are assigned to tenants, and tenants have limits.
 pub const TENANT_FORMAT: u8 = 5;
 /// Two sites exchange only what has changed, report once for all buckets, and switch roles in one row.
 pub const SITE_CHANGES_FORMAT: u8 = 5;
-/// A gateway that is not a voter sends the fragments of an upload itself, and uploads of any length are sent as fragments.
-pub const GATEWAY_FRAGMENTS_FORMAT: u8 = 5;
 
 /// Expiry can be [paused](crate::expiry). Every restored or salvaged cluster has at least this format.
 pub const EXPIRY_PAUSE_FORMAT: u8 = 6;

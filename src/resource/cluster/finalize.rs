@@ -26,6 +26,7 @@ use crate::command::{CommandError, CommandResult, failed};
 pub const FINALIZE_PATH: &str = "/v1/cluster/finalize";
 
 const UNKNOWN_OUTCOME: &str = "the cluster may have been finalized, so repeat the command and do not roll back";
+holdfast_wire::needed_for_protocol!(5);
 /// The error of release 0.2.0, which lacks the route.
 const UNKNOWN_ROUTE: &str = "no such resource";
 const OLDER_RELEASE: &str =
@@ -136,7 +137,7 @@ fn obstacles(reports: &[NodeReport<'_>], format: u8) -> Vec<String> {
                 callers.extend(report.older_callers.iter().map(ToString::to_string));
                 gateways.extend(&report.older_gateways);
             }
-            Ok(_) | Err(CallError::Malformed { .. }) => obstacles.push(format!("node {name} runs an older release")),
+            Ok(_) => obstacles.push(format!("node {name} runs an older release")),
             Err(error) => obstacles.push(format!("node {name} is down ({error})")),
         }
     }
@@ -263,7 +264,7 @@ mod tests {
 
     #[test]
     fn every_older_process_and_every_silent_node_is_named() {
-        let older = Err(CallError::Malformed { reason: "no such path: /format".to_owned() });
+        let older = upgraded(&[], &[]).map(|report| FormatReport { newest: BASELINE, ..report });
         let down = CallError::Unreachable { reason: "connection refused".to_owned() };
         assert_eq!(
             obstacles_of([upgraded(&["10.0.0.9"], &["g1 (0.0.0.0:9000)"]), older, Err(down.clone())]),
