@@ -2634,6 +2634,19 @@ spec:
       for: 1m
       labels:
         severity: critical
+    - alert: HoldfastHistoryFilling
+      annotations:
+        runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfasthistoryfilling
+        summary: The history of bucket {{ $labels.bucket }} holds {{ $value | humanize1024
+          }}B, and a disk is heading for 80% full within a day.
+      expr: sum by (namespace, job, bucket) (holdfast_bucket_history_bytes{bucket!=""})
+        > on (namespace, job) group_left () 0.02 * sum by (namespace, job) (max by
+        (namespace, job, node) (holdfast_node_disk_size_bytes)) and on (namespace,
+        job) min by (namespace, job) (predict_linear(holdfast_node_disk_free_bytes[6h],
+        86400) / holdfast_node_disk_size_bytes) < 0.2
+      for: 1h
+      labels:
+        severity: warning
     - alert: HoldfastNodeSlow
       annotations:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastnodeslow

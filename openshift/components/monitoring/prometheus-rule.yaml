@@ -176,6 +176,13 @@ spec:
           annotations:
             summary: 'A disk of node {{ $labels.node }} is full or nearly full, so writes may be rejected with 503.'
             runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastdiskfull
+        - alert: HoldfastHistoryFilling
+          expr: sum by (namespace, job, bucket) (holdfast_bucket_history_bytes{bucket!=""}) > on (namespace, job) group_left () 0.02 * sum by (namespace, job) (max by (namespace, job, node) (holdfast_node_disk_size_bytes)) and on (namespace, job) min by (namespace, job) (predict_linear(holdfast_node_disk_free_bytes[6h], 86400) / holdfast_node_disk_size_bytes) < 0.2
+          for: 1h
+          labels: { severity: warning }
+          annotations:
+            summary: 'The history of bucket {{ $labels.bucket }} holds {{ $value | humanize1024 }}B, and a disk is heading for 80% full within a day.'
+            runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfasthistoryfilling
         - alert: HoldfastNodeSlow
           expr: max by (namespace, job, node, resource) (avg_over_time(holdfast_node_slow[5m])) > 0.5
           for: 3m

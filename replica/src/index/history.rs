@@ -70,6 +70,12 @@ impl Index {
         let state = self.0.state.read();
         state.resident.histories.values().fold(HistoryUsage::default(), |sum, history| sum.plus(history.usage))
     }
+
+    /// The bytes of each bucket's history.
+    pub fn history_sizes(&self) -> Vec<(BucketId, u64)> {
+        let state = self.0.state.read();
+        state.resident.histories.iter().map(|(bucket, history)| (*bucket, history.usage.bytes)).collect()
+    }
 }
 
 impl IndexReader {

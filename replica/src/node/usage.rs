@@ -18,17 +18,20 @@ pub struct BucketMetrics {
     pub held: BTreeMap<String, Usage>,
     /// Bucket quotas, reported only by the root leader.
     pub quotas: BTreeMap<String, Quota>,
-    /// The part of all buckets' bytes that their histories hold.
-    pub history_bytes: u64,
+    /// The part of the buckets' bytes that their histories hold. The empty name holds the total of all but the largest.
+    pub history_bytes: BTreeMap<String, u64>,
 }
 
 impl Host {
     pub(super) fn bucket_metrics(&self) -> BucketMetrics {
         let mut sums: BTreeMap<BucketId, (Option<String>, Usage)> = BTreeMap::new();
-        let mut history_bytes = 0;
+        let mut histories: BTreeMap<String, u64> = BTreeMap::new();
         let groups = self.groups();
         for group in groups.iter().filter(|group| group.id() != GroupId::ROOT && group.leads()) {
-            history_bytes += group.index().history_usage().bytes;
+            for (bucket, bytes) in group.index().history_sizes() {
+                let name = group.index().stored_bucket(bucket).map(|bucket| bucket.name.to_string());
+                *histories.entry(name.unwrap_or_default()).or_default() += bytes;
+            }
             for one in group.index().usages() {
                 let name = || group.index().stored_bucket(one.bucket).map(|bucket| bucket.name.to_string());
                 let (_, sum) = sums.entry(one.bucket).or_insert_with(|| (name(), Usage::default()));
@@ -40,7 +43,7 @@ impl Host {
         BucketMetrics {
             held: named(sums.into_values().filter_map(|(name, usage)| Some((name?, usage))).collect()),
             quotas: quotas.into_iter().map(|(name, quota)| (name.to_string(), quota)).collect(),
-            history_bytes,
+            history_bytes: named_sizes(histories),
         }
     }
 }
@@ -51,9 +54,16 @@ fn named(mut all: Vec<(String, Usage)>) -> BTreeMap<String, Usage> {
     let rest = all.split_off(all.len().min(NAMED_MAX));
     let mut held: BTreeMap<String, Usage> = all.into_iter().collect();
     if !rest.is_empty() {
-        held.insert(String::new(), rest.into_iter().fold(Usage::default(), |sum, (_, usage)| sum.plus(usage)));
+        let others = held.entry(String::new()).or_default();
+        *others = rest.into_iter().fold(*others, |sum, (_, usage)| sum.plus(usage));
     }
     held
+}
+
+/// Like [`named`], for sizes alone.
+fn named_sizes(sizes: BTreeMap<String, u64>) -> BTreeMap<String, u64> {
+    let usages = sizes.into_iter().map(|(name, bytes)| (name, Usage { bytes, ..Usage::default() }));
+    named(usages.collect()).into_iter().map(|(name, usage)| (name, usage.bytes)).collect()
 }
 
 #[cfg(test)]
@@ -68,5 +78,12 @@ mod tests {
         assert_eq!(held.values().map(|usage| usage.bytes).sum::<u64>(), 199 * 200 / 2);
         assert!(held.contains_key("b199") && !held.contains_key("b000"));
         assert_eq!(named(vec![("a".into(), Usage::default())]).len(), 1);
+    }
+
+    #[test]
+    fn the_history_of_a_removed_bucket_is_added_to_the_others() {
+        let sizes = named_sizes((0..200u64).map(|n| (format!("b{n:03}"), n)).chain([(String::new(), 1000)]).collect());
+        assert_eq!(sizes.len(), NAMED_MAX);
+        assert_eq!(sizes.values().sum::<u64>(), 199 * 200 / 2 + 1000);
     }
 }

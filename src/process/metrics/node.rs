@@ -58,7 +58,7 @@ const GAUGES: &[Metric<NodeMetrics>] = &[
     ("holdfast_undelete_objects", "Deleted or overwritten objects that can be restored.", |m| m.kept.objects),
     ("holdfast_undelete_bytes", "Bytes retained for undelete.", |m| m.kept.bytes),
     ("holdfast_history_bytes", "Bytes of all histories, in the shards that the node leads.", |m| {
-        m.buckets.history_bytes
+        m.buckets.history_bytes.values().sum()
     }),
     ("holdfast_disk_slow_microseconds", "Latency of writes and syncs while the disk is slow, otherwise 0.", |m| {
         m.slow_disk_us
@@ -143,6 +143,15 @@ pub fn collect(page: &mut MetricsPage<'_>, nodes: &[(String, NodeMetrics)]) -> f
         });
         page.gauge(name, help, samples)?;
     }
+    let histories = nodes.iter().flat_map(|(node, metrics)| {
+        let sizes = metrics.buckets.history_bytes.iter();
+        sizes.map(|(bucket, bytes)| (vec![("node", node.clone()), ("bucket", bucket.clone())], *bytes))
+    });
+    page.gauge(
+        "holdfast_bucket_history_bytes",
+        "Bytes of the bucket's history, in the shards that the node leads.",
+        histories,
+    )?;
     for (name, help, read) in BUCKET_QUOTAS {
         let quotas = nodes.iter().flat_map(|(_, metrics)| &metrics.buckets.quotas);
         page.gauge(

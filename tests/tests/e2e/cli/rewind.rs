@@ -116,11 +116,16 @@ async fn a_ruined_bucket_is_rewound() {
         assert!(history["days"] == 7 && history["bytes"].as_u64() > Some(600_000), "{history}");
         let status = cluster.holdfast(0, &["cluster", "status"]).await?.1;
         assert!(status.contains("DAYS OF HISTORY"), "{status}");
+        let is_of_plain =
+            |sample: &str| sample.starts_with("holdfast_bucket_history_bytes{") && sample.contains("bucket=\"plain\"");
         let mut measured = 0.0;
+        let mut of_plain = 0.0;
         for node in 0..cluster.nodes().count() {
             measured += cluster.metric(node, "holdfast_history_bytes").await?.unwrap_or(0.0);
+            of_plain += cluster.samples(node, is_of_plain).await?.unwrap_or(0.0);
         }
-        assert!(Some(measured) >= history["bytes"].as_f64(), "{measured} bytes, and {history}");
+        assert_eq!(Some(of_plain), history["bytes"].as_f64(), "{history}");
+        assert!(measured > of_plain, "{measured} bytes in both histories, and {of_plain} in one");
 
         holdfast(cluster, 0, "bucket history plain --off").await?;
         let remove = async || holdfast(cluster, 0, "bucket remove plain").await.map_err(|error| error.to_string());
