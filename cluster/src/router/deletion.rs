@@ -217,7 +217,7 @@ impl Deletion {
                     self.separated.insert(at);
                     continue;
                 }
-                // No gateway has sent this placeholder, so the leader has withheld the key at the limit of rows.
+                // No gateway has sent this placeholder, so the leader has withheld the key because of the quota.
                 Err(Refusal::NoSuchVersion) => Err(RouteError::Refused(Refusal::QuotaExceeded)),
                 Err(Refusal::NoSuchBucket) => Err(RouteError::NoSuchBucket),
                 Err(refusal) => Err(RouteError::Refused(refusal)),

@@ -29,6 +29,7 @@ mod identities;
 mod key;
 mod leftover;
 mod lookup;
+mod marker_removals;
 mod migration;
 mod names;
 mod open_uploads;

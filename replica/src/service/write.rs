@@ -90,6 +90,13 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
                 ack: AckMode::Majority,
             });
         }
+        let now_ms = handler.member.now_ms();
+        if let Some(unpaid) = group.index().unpaid_removals(&bucket, &write, now_ms).map_err(CallError::unavailable)?
+            && !quota::has_room(&group, bucket.id, unpaid.need).map_err(CallError::unavailable)?
+            && !Box::pin(quota::ask(&handler.member, &bucket, group.id(), unpaid.need, deadline)).await?
+        {
+            unpaid.withhold(&mut write);
+        }
         let need = quota::need(&group, &write).map_err(CallError::unavailable)?;
         if !quota::has_room(&group, bucket.id, need).map_err(CallError::unavailable)? {
             // Propose it regardless: it may be a retry of a request that succeeded, or need less than the estimate.

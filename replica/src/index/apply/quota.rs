@@ -62,7 +62,7 @@ impl GrowthCheck {
 
     /// Whether a delete pays for the changes that it adds to the history with progress towards an empty bucket, so that
     /// it cannot be repeated forever. Each current object less pays for one change, and each removed version for two:
-    /// the removal of its delete marker may uncover an older version.
+    /// the removal of its delete marker may uncover an older version. `index::marker_removals` forecasts this.
     fn only_empties(&self, draft: &Draft<'_>, bucket: BucketId) -> bool {
         let added = draft.history(bucket).unwrap_or_default().usage.less(self.history);
         added.changes + draft.usage(bucket).objects <= self.usage.objects + 2 * added.objects

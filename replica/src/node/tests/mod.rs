@@ -19,6 +19,7 @@ mod handing_over;
 mod handover;
 mod hazards;
 mod healing;
+mod history;
 mod identities;
 mod joining;
 mod leaving;
