@@ -6,6 +6,8 @@
 #[cfg(target_os = "linux")]
 mod direct;
 pub mod exhaustion;
+#[cfg(target_os = "linux")]
+mod extent;
 mod lane;
 mod lock;
 mod real;
@@ -207,6 +209,11 @@ pub trait File: Send + Sync {
         self.forget_cached()?;
         self.read_exact_at(buffer, offset)
     }
+    /// A hint that `len` bytes at `offset` will be read soon. It starts reading them into the page cache, and may wait
+    /// for the device to accept the requests.
+    fn read_ahead(&self, _offset: u64, _len: u64) -> io::Result<()> {
+        Ok(())
+    }
     /// Writes all of `bytes` at `offset`.
     fn write_all_at(&self, bytes: &[u8], offset: u64) -> io::Result<()>;
     /// Like [`write_all_at`](Self::write_all_at), but bypasses the page cache where possible, for data that will not be
@@ -234,6 +241,16 @@ pub trait File: Send + Sync {
     /// Extends the file to `len` bytes and reserves their space without writing them. They read as zeros.
     fn allocate(&self, _len: u64) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
+    }
+    /// Reserves space for `len` bytes at `offset` without changing the file's length, so that they lie together on the
+    /// device. It fails if the disk is full, and does nothing on a file system that cannot reserve space.
+    fn reserve(&self, _offset: u64, _len: u64) -> io::Result<()> {
+        Ok(())
+    }
+    /// A key that sorts the files of one file system by their place on its device: the offset of the first extent, or
+    /// else the inode number.
+    fn position(&self) -> io::Result<u64> {
+        Ok(0)
     }
     /// Truncates or extends the file.
     fn set_len(&self, len: u64) -> io::Result<()>;

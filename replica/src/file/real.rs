@@ -221,6 +221,10 @@ fn is_mount_root(_: &Path) -> bool {
 #[cfg(target_os = "linux")]
 const BACKGROUND_NICE: i32 = 10;
 
+/// The kernel cuts a hint to the larger of a device's read-ahead and its largest request. This is the former's default.
+#[cfg(target_os = "linux")]
+const HINT_BYTES: u64 = 128 << 10;
+
 /// Inodes that are left to the log and the index, but never more than a twentieth of all.
 const INODE_RESERVE: u64 = 4096;
 
@@ -288,6 +292,16 @@ impl File for fs::File {
         }
     }
 
+    #[cfg(target_os = "linux")]
+    fn read_ahead(&self, offset: u64, len: u64) -> io::Result<()> {
+        let end = offset.saturating_add(len);
+        for start in (offset..end).step_by(HINT_BYTES as usize) {
+            let len = std::num::NonZeroU64::new(HINT_BYTES.min(end - start));
+            rustix::fs::fadvise(self, start, len, rustix::fs::Advice::WillNeed)?;
+        }
+        Ok(())
+    }
+
     fn write_all_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
         FileExt::write_all_at(self, bytes, offset)
     }
@@ -349,6 +363,25 @@ impl File for fs::File {
         Ok(rustix::io::retry_on_intr(|| rustix::fs::fallocate(self, rustix::fs::FallocateFlags::empty(), 0, len))?)
     }
 
+    #[cfg(target_os = "linux")]
+    fn reserve(&self, offset: u64, len: u64) -> io::Result<()> {
+        use rustix::fs::{FallocateFlags, fallocate};
+        use rustix::io::{Errno, retry_on_intr};
+        match retry_on_intr(|| fallocate(self, FallocateFlags::KEEP_SIZE, offset, len)) {
+            // Some file systems refuse the flag as invalid, and all refuse an empty range.
+            Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => Ok(()),
+            reserved => Ok(reserved?),
+        }
+    }
+
+    fn position(&self) -> io::Result<u64> {
+        #[cfg(target_os = "linux")]
+        if let Some(offset) = super::extent::first_offset(self) {
+            return Ok(offset);
+        }
+        Ok(self.metadata()?.ino())
+    }
+
     fn set_len(&self, len: u64) -> io::Result<()> {
         fs::File::set_len(self, len)
     }
@@ -400,6 +433,29 @@ mod tests {
 
         create();
         assert!(!file.has_name(&path).unwrap());
+    }
+
+    #[test]
+    fn hints_and_reservations_change_neither_length_nor_bytes() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = RealFiles.open(&dir.path().join("a"), OpenMode::Create).unwrap();
+        file.reserve(0, 0).unwrap();
+        file.reserve(0, 1 << 20).unwrap();
+        file.write_all_at(b"bytes", 0).unwrap();
+        file.read_ahead(0, 1 << 20).unwrap();
+        assert_eq!(RealFiles.read_whole(&dir.path().join("a")).unwrap(), b"bytes");
+    }
+
+    #[test]
+    fn two_files_have_different_positions() {
+        let dir = tempfile::tempdir().unwrap();
+        let [one, other] = ["a", "b"].map(|name| {
+            let file = RealFiles.open(&dir.path().join(name), OpenMode::Create).unwrap();
+            file.write_all_at(&name.as_bytes().repeat(16 * ALIGNED), 0).unwrap();
+            file.sync_data().unwrap();
+            file.position().unwrap()
+        });
+        assert_ne!(one, other);
     }
 
     /// Writes from unaligned memory fall back to the page cache.

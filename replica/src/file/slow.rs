@@ -167,6 +167,18 @@ impl File for SlowFile {
         self.inner.allocate(len)
     }
 
+    fn read_ahead(&self, offset: u64, len: u64) -> io::Result<()> {
+        self.inner.read_ahead(offset, len)
+    }
+
+    fn reserve(&self, offset: u64, len: u64) -> io::Result<()> {
+        self.inner.reserve(offset, len)
+    }
+
+    fn position(&self) -> io::Result<u64> {
+        self.inner.position()
+    }
+
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.inner.set_len(len)
     }

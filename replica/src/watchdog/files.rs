@@ -214,6 +214,18 @@ impl File for WatchedFile {
         self.disk.retry(|| self.inner.allocate(len))
     }
 
+    fn read_ahead(&self, offset: u64, len: u64) -> io::Result<()> {
+        self.disk.call(|| self.inner.read_ahead(offset, len))
+    }
+
+    fn reserve(&self, offset: u64, len: u64) -> io::Result<()> {
+        self.disk.retry(|| self.inner.reserve(offset, len))
+    }
+
+    fn position(&self) -> io::Result<u64> {
+        self.disk.retry(|| self.inner.position())
+    }
+
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.disk.retry(|| self.inner.set_len(len))
     }

@@ -160,6 +160,15 @@ impl File for FaultyFile {
         self.1.note("sync_data", &self.2);
         self.0.sync_data()
     }
+    fn read_ahead(&self, offset: u64, len: u64) -> io::Result<()> {
+        self.0.read_ahead(offset, len)
+    }
+    fn reserve(&self, offset: u64, len: u64) -> io::Result<()> {
+        self.0.reserve(offset, len)
+    }
+    fn position(&self) -> io::Result<u64> {
+        self.0.position()
+    }
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.0.set_len(len)
     }

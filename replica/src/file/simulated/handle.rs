@@ -99,6 +99,10 @@ impl File for SimulatedFile {
         self.set_len(len.max(self.len()?))
     }
 
+    fn position(&self) -> io::Result<u64> {
+        self.with(|_| Ok(self.inode))
+    }
+
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.change(|_| len, Change::Len(len))
     }
