@@ -41,6 +41,9 @@ pub mod peer;
 mod pins;
 mod progress;
 mod queue;
+mod read_ahead;
+#[cfg(test)]
+mod read_ahead_tests;
 pub mod reader;
 mod set_aside;
 mod staged;
@@ -66,6 +69,7 @@ pub use pair::DiskPair;
 pub use pins::DeletionGuard;
 pub use progress::BlobProgress;
 pub use queue::WorkClass;
+pub use read_ahead::ExpectedBytes;
 pub use reader::BlobReader;
 pub use stats::BlobStats;
 pub use store::{BlobOptions, BlobStore, ListedBlob};

@@ -19,6 +19,7 @@ use tokio::time::{sleep, timeout};
 use super::delete::DeletionProof;
 use super::error::BlobError;
 use super::format::BlobTrailer;
+use super::read_ahead::ExpectedBytes;
 use super::store::BlobStore;
 use super::stored::{BlobForm, HeldBlob, StoredBlob};
 use super::writer::BlobWriter;
@@ -81,8 +82,9 @@ async fn write_frames(
 /// Handles [`READ`] by streaming the verified bytes of a blob or a range of it. The first chunk is verified before the
 /// response is sent.
 pub async fn serve_read(store: &BlobStore, head: Bytes) -> Result<(Bytes, Body), CallError> {
-    let ReadHead { group, id, .. } = decode(&head)?;
-    serve_read_from(store.open_stored(group, id).await?.ok_or(CallError::NotHeld)?, head).await
+    let ReadHead { group, id, range } = decode(&head)?;
+    let expected = range.map_or(ExpectedBytes::ALL, |(_, count)| ExpectedBytes(count));
+    serve_read_from(store.open_to_read(group, id, expected).await?.ok_or(CallError::NotHeld)?, head).await
 }
 
 /// As [`serve_read`], from a file that is open.

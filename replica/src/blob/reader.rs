@@ -9,12 +9,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
-use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt, TryStreamExt};
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId};
-use tokio::task::{coop, yield_now};
+use tokio::task::coop;
 
 use super::buffer::{Buffer, RUN};
 use super::content::BlobContent;
@@ -22,7 +21,7 @@ use super::error::{BlobError, Damage};
 use super::format::{self, BLOCK, Footer};
 use super::fragment::{self, FragmentFooter, StoredFooter};
 use super::fragment_reader::FragmentReader;
-use super::lanes::begun;
+use super::read_ahead::{self, ExpectedBytes, ReadAhead};
 use super::stats::count;
 use super::store::BlobStoreShared;
 use super::stored::StoredBlob;
@@ -30,8 +29,6 @@ use crate::file::{File, OpenMode};
 
 /// The number of bytes per read, a whole number of blocks.
 pub const READ: usize = RUN;
-/// How many chunks are read from the page cache before yielding to other tasks.
-const CHUNKS_PER_YIELD: usize = 8;
 /// How many blocks are read for coding in one trip to a lane.
 const BLOCKS_PER_TRIP: usize = 16;
 
@@ -41,10 +38,10 @@ pub struct BlobReader(Arc<BlockFile<Footer>>);
 
 /// An open file of blocks that a footer of type `F` follows.
 pub(super) struct BlockFile<F> {
-    shared: Arc<BlobStoreShared>,
+    pub shared: Arc<BlobStoreShared>,
     group: GroupId,
     id: BlobId,
-    file: Arc<dyn File>,
+    pub file: Arc<dyn File>,
     pub footer: F,
 }
 
@@ -109,17 +106,24 @@ impl StoredBlob {
         group: GroupId,
         id: BlobId,
         lookup: InheritedLookup,
+        mut expected: ExpectedBytes,
     ) -> Result<Option<Self>, BlobError> {
-        let opened = match open_cached(shared, group, id) {
-            Some(opened) => {
+        if let Some((file, file_len)) = open_cached(shared, group, id) {
+            // The start is tried first, because a miss in the footer would make the kernel read that first.
+            if expected.justifies_one_pass(file_len) && file.read_cached_at(&mut [0], 0).is_err() {
+                read_ahead::request(shared, file.clone(), 0..file_len).boxed().await;
+                expected = ExpectedBytes::NONE;
+            }
+
+            let opened = read_footer(file, file_len, group, id, |file, tail, at| file.read_cached_at(tail, at));
+            if matches!(opened, Ok(Opened::Open(..))) {
                 coop::consume_budget().await;
-                Ok(opened)
+                return Self::of_opened(shared, group, id, opened);
             }
-            None => {
-                let on_lane = shared.clone();
-                shared.reading.run(move || open(&on_lane, group, id, lookup)).await
-            }
-        };
+        }
+
+        let on_lane = shared.clone();
+        let opened = shared.reading.run(move || open(&on_lane, group, id, lookup, expected)).await;
         Self::of_opened(shared, group, id, opened)
     }
 
@@ -230,15 +234,26 @@ impl BlobReader {
     }
 }
 
-fn open(shared: &BlobStoreShared, group: GroupId, id: BlobId, lookup: InheritedLookup) -> io::Result<Opened> {
+fn open(
+    shared: &BlobStoreShared,
+    group: GroupId,
+    id: BlobId,
+    lookup: InheritedLookup,
+    expected: ExpectedBytes,
+) -> io::Result<Opened> {
     let Some(file) = shared.file(group, id, lookup)? else { return Ok(Opened::Absent) };
-    with_footer(file, group, id, |file, tail, at| file.read_exact_at(tail, at))
+    let file_len = file.len()?;
+    if expected.justifies_one_pass(file_len) {
+        read_ahead::hint(&*file, 0..file_len);
+    }
+    read_footer(file, file_len, group, id, |file, tail, at| file.read_exact_at(tail, at))
 }
 
-fn open_cached(shared: &BlobStoreShared, group: GroupId, id: BlobId) -> Option<Opened> {
+/// A blob's file and its length, if they take no device I/O.
+fn open_cached(shared: &BlobStoreShared, group: GroupId, id: BlobId) -> Option<(Arc<dyn File>, u64)> {
     let file = shared.files.open_cached(&shared.path(group, id))?;
-    let opened = with_footer(file, group, id, |file, tail, at| file.read_cached_at(tail, at));
-    opened.ok().filter(|opened| matches!(opened, Opened::Open(..)))
+    let file_len = file.len().ok()?;
+    Some((file, file_len))
 }
 
 /// Reads only the footer, because the data before it may have bypassed the page cache.
@@ -248,7 +263,18 @@ fn with_footer(
     id: BlobId,
     read: fn(&dyn File, &mut [u8], u64) -> io::Result<()>,
 ) -> io::Result<Opened> {
-    let (file_len, mut tail) = (file.len()?, Vec::new());
+    let file_len = file.len()?;
+    read_footer(file, file_len, group, id, read)
+}
+
+fn read_footer(
+    file: Arc<dyn File>,
+    file_len: u64,
+    group: GroupId,
+    id: BlobId,
+    read: fn(&dyn File, &mut [u8], u64) -> io::Result<()>,
+) -> io::Result<Opened> {
+    let mut tail = Vec::new();
     let footer = loop {
         let needed = match StoredFooter::parse(&tail, file_len) {
             Ok(Ok(footer)) => break footer,
@@ -268,70 +294,7 @@ fn with_footer(
     })
 }
 
-/// Reads from the page cache as far as possible, and stays one chunk ahead while it has to wait for the device.
-///
-/// The cache is tried for every chunk, because a read on a lane makes the kernel read ahead.
-struct ReadAhead<F> {
-    inner: Arc<BlockFile<F>>,
-    /// The offset of the first byte not yet requested.
-    next: u64,
-    end: u64,
-    ahead: Option<StartedChunk>,
-    /// The number of chunks that came from the page cache.
-    cached: usize,
-}
-
-/// A chunk that has been read from the page cache, or is being read on a lane.
-enum StartedChunk {
-    Cached(Bytes),
-    OnLane(BoxFuture<'static, Result<Bytes, BlobError>>),
-}
-
-impl<F: BlockSums> ReadAhead<F> {
-    async fn chunk(&mut self) -> Option<Result<Bytes, BlobError>> {
-        let started = self.ahead.take().or_else(|| self.start())?;
-        match started {
-            StartedChunk::Cached(chunk) => {
-                self.cached += 1;
-                if self.cached.is_multiple_of(CHUNKS_PER_YIELD) {
-                    yield_now().await;
-                }
-                Some(Ok(chunk))
-            }
-            StartedChunk::OnLane(job) => {
-                let chunk = job.await;
-                if chunk.is_err() {
-                    self.end = self.next;
-                }
-                self.ahead = self.start();
-                Some(chunk)
-            }
-        }
-    }
-
-    /// Starts to read the next chunk, if there is one.
-    fn start(&mut self) -> Option<StartedChunk> {
-        let range = self.next_range()?;
-        Some(match self.inner.cached(range.clone()) {
-            Some(chunk) => StartedChunk::Cached(chunk),
-            None => StartedChunk::OnLane(begun(self.on_lane(range))),
-        })
-    }
-
-    /// The next chunk: it ends within [`READ`] bytes of the start of its first block.
-    fn next_range(&mut self) -> Option<Range<u64>> {
-        let first = Some(self.next).filter(|next| *next < self.end)?;
-        self.next = (block_start(first) + READ as u64).min(self.end);
-        Some(first..self.next)
-    }
-
-    fn on_lane(&self, range: Range<u64>) -> BoxFuture<'static, Result<Bytes, BlobError>> {
-        let inner = self.inner.clone();
-        async move { inner.shared.clone().reading.run(move || inner.read(range)).await }.boxed()
-    }
-}
-
-fn block_start(byte: u64) -> u64 {
+pub(super) fn block_start(byte: u64) -> u64 {
     byte - byte % BLOCK as u64
 }
 
@@ -339,7 +302,7 @@ impl<F: BlockSums> BlockFile<F> {
     /// Streams a range of the blocks' bytes, as [`BlobReader::read`] describes.
     pub fn stream(self: &Arc<Self>, range: Range<u64>) -> BoxStream<'static, Result<Bytes, BlobError>> {
         let end = range.end.min(self.footer.blocks_len());
-        let ahead = ReadAhead { inner: self.clone(), next: range.start, end, ahead: None, cached: 0 };
+        let ahead = ReadAhead::new(self.clone(), range.start..end);
         futures::stream::unfold(ahead, |mut ahead| async move {
             let chunk = ahead.chunk().await?;
             Some((chunk, ahead))
@@ -378,7 +341,7 @@ impl<F: BlockSums> BlockFile<F> {
         self.shared.corrupt(self.group, self.id, damage)
     }
 
-    fn read(&self, range: Range<u64>) -> Result<Bytes, BlobError> {
+    pub fn read(&self, range: Range<u64>) -> Result<Bytes, BlobError> {
         let mut buffer = self.buffer_for(&range);
         let checked = match self.file.read_exact_at(buffer.bytes_mut(), block_start(range.start)) {
             Ok(()) => self.checked(buffer, range),
@@ -407,7 +370,7 @@ impl<F: BlockSums> BlockFile<F> {
         Ok(buffer.freeze())
     }
 
-    fn cached(&self, range: Range<u64>) -> Option<Bytes> {
+    pub fn cached(&self, range: Range<u64>) -> Option<Bytes> {
         let mut buffer = self.buffer_for(&range);
         self.file.read_cached_at(buffer.bytes_mut(), block_start(range.start)).ok()?;
         self.checked(buffer, range).ok()
@@ -415,8 +378,12 @@ impl<F: BlockSums> BlockFile<F> {
 
     /// A buffer for the blocks that `range` touches.
     fn buffer_for(&self, range: &Range<u64>) -> Buffer {
-        let stop = range.end.next_multiple_of(BLOCK as u64).min(self.footer.blocks_len());
-        self.shared.buffers.take((stop - block_start(range.start)) as usize)
+        self.shared.buffers.take((self.block_end(range.end) - block_start(range.start)) as usize)
+    }
+
+    /// The end of the last block of a range that ends at `end`.
+    pub fn block_end(&self, end: u64) -> u64 {
+        end.next_multiple_of(BLOCK as u64).min(self.footer.blocks_len())
     }
 
     /// Verifies the blocks and returns the bytes of `range` from them.

@@ -90,6 +90,8 @@ pub(super) struct BlobStoreShared {
     pub mount: Option<PathBuf>,
     pub options: BlobOptions,
     pub reading: QueuedLanes,
+    /// Starts reads ahead, without waiting for their data.
+    pub hinting: QueuedLanes,
     pub writing: QueuedLanes,
     pub syncing: QueuedLanes,
     /// Reads copies that are about to be coded, and encodes them.
@@ -305,6 +307,7 @@ impl BlobStoreShared {
         let queued = |lanes| QueuedLanes::new(&queue, lanes);
         Arc::new(Self {
             reading: queued(Lanes::new(&files, "blob-read", options.read_lanes)),
+            hinting: queued(Lanes::new(&files, "blob-hint", 2)),
             writing: queued(Lanes::new(&files, "blob-write", options.write_lanes).up_to(MOST_JOBS)),
             syncing: queued(Lanes::new(&files, "blob-sync", options.sync_lanes).up_to(MOST_JOBS)),
             coding: queued(Lanes::background(&files, "blob-code")),

@@ -14,6 +14,7 @@ use holdfast_wire::planted::PlantedBug;
 use super::claim::BlobClaim;
 use super::error::BlobError;
 use super::fragment_reader::FragmentReader;
+use super::read_ahead::ExpectedBytes;
 use super::reader::{BlobReader, InheritedLookup};
 use super::store::BlobStore;
 
@@ -89,7 +90,18 @@ impl BlobStore {
     /// [`BlobError::Corrupt`] when the footer is invalid or is another blob's; [`BlobError::Unreadable`];
     /// [`BlobError::Io`] if the process lacks a resource, which says nothing about the file.
     pub async fn open_stored(&self, group: GroupId, id: BlobId) -> Result<Option<StoredBlob>, BlobError> {
-        StoredBlob::open(&self.0, group, id, InheritedLookup::InPlace).await
+        StoredBlob::open(&self.0, group, id, InheritedLookup::InPlace, ExpectedBytes::NONE).await
+    }
+
+    /// As [`open_stored`](Self::open_stored), for a download or a repair. A small file of which at least half is
+    /// expected is read into the page cache in one pass.
+    pub async fn open_to_read(
+        &self,
+        group: GroupId,
+        id: BlobId,
+        expected: ExpectedBytes,
+    ) -> Result<Option<StoredBlob>, BlobError> {
+        StoredBlob::open(&self.0, group, id, InheritedLookup::InPlace, expected).await
     }
 
     /// As [`open_stored`](Self::open_stored), but `None` for a fragment.
@@ -105,7 +117,7 @@ impl BlobStore {
     pub async fn durable(&self, group: GroupId, id: BlobId) -> Result<Option<HeldBlob>, BlobError> {
         loop {
             let was_claimed = self.is_claimed(group, id);
-            let stored = StoredBlob::open(&self.0, group, id, InheritedLookup::Link).await?;
+            let stored = StoredBlob::open(&self.0, group, id, InheritedLookup::Link, ExpectedBytes::NONE).await?;
             // A file gets its final name shortly before that name is synced.
             if self.is_claimed(group, id) {
                 return Ok(None);

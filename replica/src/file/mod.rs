@@ -196,7 +196,7 @@ pub trait File: Send + Sync {
     /// Reads up to `buffer.len()` bytes at `offset`; 0 at the end.
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize>;
     /// Fills `buffer` from `offset` if all of that data is in the page cache. An error does not imply a problem with
-    /// the file.
+    /// the file. On recent kernels, a miss starts to read the data.
     fn read_cached_at(&self, _buffer: &mut [u8], _offset: u64) -> io::Result<()> {
         Err(io::ErrorKind::WouldBlock.into())
     }

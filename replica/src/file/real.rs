@@ -221,9 +221,10 @@ fn is_mount_root(_: &Path) -> bool {
 #[cfg(target_os = "linux")]
 const BACKGROUND_NICE: i32 = 10;
 
-/// The kernel cuts a hint to the larger of a device's read-ahead and its largest request. This is the former's default.
+/// The kernel cuts a hint to the larger of a handle's read-ahead and the device's largest request. This is twice the
+/// default read-ahead.
 #[cfg(target_os = "linux")]
-const HINT_BYTES: u64 = 128 << 10;
+const HINT_BYTES: usize = 256 << 10;
 
 /// Inodes that are left to the log and the index, but never more than a twentieth of all.
 const INODE_RESERVE: u64 = 4096;
@@ -294,10 +295,14 @@ impl File for fs::File {
 
     #[cfg(target_os = "linux")]
     fn read_ahead(&self, offset: u64, len: u64) -> io::Result<()> {
+        use rustix::fs::{Advice, fadvise};
+        // This doubles the handle's read-ahead.
+        fadvise(self, 0, None, Advice::Sequential)?;
+
+        // Each hint asks for all the rest, so that the device gets requests as large as it takes.
         let end = offset.saturating_add(len);
-        for start in (offset..end).step_by(HINT_BYTES as usize) {
-            let len = std::num::NonZeroU64::new(HINT_BYTES.min(end - start));
-            rustix::fs::fadvise(self, start, len, rustix::fs::Advice::WillNeed)?;
+        for start in (offset..end).step_by(HINT_BYTES) {
+            fadvise(self, start, std::num::NonZeroU64::new(end - start), Advice::WillNeed)?;
         }
         Ok(())
     }

@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 use super::Handler;
 use super::readable;
+use crate::blob::ExpectedBytes;
 use crate::custody::survey;
 use crate::custody::wanted::RepairOutcome;
 use crate::erasure::assemble::{self, BlobHolder};
@@ -59,7 +60,7 @@ async fn cut(handler: &Handler, group: GroupId, deadline: Instant) -> ServiceRes
 /// Streams a blob. After a bad block of the local copy, the rest is assembled from the intact blocks of all holders.
 async fn whole_blob(handler: &Handler, group: GroupId, blob: BlobId) -> ServiceResponse {
     let custody = &handler.custody;
-    let readable = readable::open(custody, group, blob).await?;
+    let readable = readable::open(custody, group, blob, ExpectedBytes::ALL).await?;
     let fallback = (!readable.is_assembled()).then(|| (custody.blobs.clone(), Arc::downgrade(&custody.member)));
     let content = readable.content().await?;
 

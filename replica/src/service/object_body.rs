@@ -18,6 +18,7 @@ use holdfast_wire::service::Body;
 
 use super::Handler;
 use super::readable::{self, LaterBlobs, ReadableBlob};
+use crate::blob::ExpectedBytes;
 use crate::blob::format::{self, BLOCK, SUM};
 use crate::erasure::assemble;
 use crate::erasure::read::seats;
@@ -75,10 +76,12 @@ impl ObjectBody {
                 PieceRun::Blobs(blobs) => {
                     let mut later = blobs.clone();
                     if body.blobs.is_empty()
-                        && let Some(Extent { id, range, .. }) = later.next()
+                        && let Some(extent) = later.next()
                     {
-                        let blob = Box::pin(readable::open(&handler.custody, group.id(), BlobId(id))).await?;
-                        body.runs.push(ByteRun::Open(blob, range));
+                        let expected = ExpectedBytes::of_extent(&extent);
+                        let id = BlobId(extent.id);
+                        let blob = Box::pin(readable::open(&handler.custody, group.id(), id, expected)).await?;
+                        body.runs.push(ByteRun::Open(blob, extent.range));
                     }
                     body.runs.extend((later.byte_len() > 0).then_some(ByteRun::Later(later)));
                     body.blobs.push(blobs);

@@ -10,7 +10,7 @@ use holdfast_wire::error::CallError;
 use holdfast_wire::extents::{Extent, Extents};
 use holdfast_wire::id::{BlobId, GroupId};
 
-use crate::blob::{BlobContent, BlobError, BlobReader, BlobStore, FragmentReader, StoredBlob};
+use crate::blob::{BlobContent, BlobError, BlobReader, BlobStore, ExpectedBytes, FragmentReader, StoredBlob};
 use crate::custody::Custody;
 use crate::custody::pending::spot_check;
 use crate::erasure::assemble;
@@ -36,8 +36,13 @@ enum BlobAccess {
 ///
 /// # Errors
 /// [`CallError::NotHeld`] if this node has no usable file and the shard keeps only copies, which other replicas serve.
-pub async fn open(custody: &Custody, group: GroupId, blob: BlobId) -> Result<ReadableBlob, CallError> {
-    let fragment = match custody.blobs.open_stored(group, blob).await {
+pub async fn open(
+    custody: &Custody,
+    group: GroupId,
+    blob: BlobId,
+    expected: ExpectedBytes,
+) -> Result<ReadableBlob, CallError> {
+    let fragment = match custody.blobs.open_to_read(group, blob, expected).await {
         Ok(Some(StoredBlob::Copy(copy))) => return Ok(ReadableBlob { group, blob, access: BlobAccess::Copy(copy) }),
         Ok(Some(StoredBlob::Fragment(fragment))) => Some(fragment),
         Ok(None) => {
@@ -92,17 +97,18 @@ impl LaterBlobs {
 
     /// As [`ReadableBlob::read`]. The caller has leased the blobs.
     pub fn read(self, blobs: Extents) -> BoxStream<'static, Result<Bytes, CallError>> {
-        let open = move |Extent { id, range, .. }: Extent| {
+        let open = move |extent: Extent| {
             let later = self.clone();
-            async move { later.open(BlobId(id)).await.read(range) }
+            let expected = ExpectedBytes::of_extent(&extent);
+            async move { later.open(BlobId(extent.id), expected).await.read(extent.range) }
         };
         stream::iter(blobs).then(open).flatten().boxed()
     }
 
-    async fn open(self, blob: BlobId) -> ReadableBlob {
+    async fn open(self, blob: BlobId, expected: ExpectedBytes) -> ReadableBlob {
         let group = self.group;
         // A response that has begun cannot be refused, so it waits for a descriptor.
-        let file = retry_async(|| self.file(blob)).await.unwrap_or_else(|error| {
+        let file = retry_async(|| self.file(blob, expected)).await.unwrap_or_else(|error| {
             tracing::warn!(%group, %blob, %error, "failed to open a blob");
             None
         });
@@ -114,8 +120,8 @@ impl LaterBlobs {
         ReadableBlob { group, blob, access }
     }
 
-    async fn file(&self, blob: BlobId) -> Result<Option<StoredBlob>, BlobError> {
-        if let Some(file) = self.store.open_stored(self.group, blob).await? {
+    async fn file(&self, blob: BlobId, expected: ExpectedBytes) -> Result<Option<StoredBlob>, BlobError> {
+        if let Some(file) = self.store.open_to_read(self.group, blob, expected).await? {
             return Ok(Some(file));
         }
         if let Some(custody) = self.custody.upgrade() {

@@ -215,7 +215,8 @@ impl File for WatchedFile {
     }
 
     fn read_ahead(&self, offset: u64, len: u64) -> io::Result<()> {
-        self.disk.call(|| self.inner.read_ahead(offset, len))
+        // The read that then waits for these bytes may be a short one.
+        self.disk.call(|| self.disk.reads.time(0, len as usize, || self.inner.read_ahead(offset, len)))
     }
 
     fn reserve(&self, offset: u64, len: u64) -> io::Result<()> {

@@ -59,6 +59,8 @@ pub struct FileFaults {
     pub evicted: Mutex<std::ops::Range<u64>>,
     /// Reads that may wait for the device.
     pub waited: AtomicI64,
+    /// Requests to read ahead.
+    pub hints: AtomicI64,
     /// What was done to files and directories, in order.
     pub trace: Mutex<Vec<(&'static str, PathBuf)>>,
 }
@@ -161,6 +163,7 @@ impl File for FaultyFile {
         self.0.sync_data()
     }
     fn read_ahead(&self, offset: u64, len: u64) -> io::Result<()> {
+        self.1.hints.fetch_add(1, Ordering::Relaxed);
         self.0.read_ahead(offset, len)
     }
     fn reserve(&self, offset: u64, len: u64) -> io::Result<()> {

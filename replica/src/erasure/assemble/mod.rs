@@ -11,7 +11,7 @@ use holdfast_wire::transport::{Client, PeerTarget};
 pub use rpc::{copy_fragment, serve_fragment, serve_fragment_from};
 
 use crate::blob::peer::FetchError;
-use crate::blob::{BlobContent, BlobStore};
+use crate::blob::{BlobContent, BlobStore, ExpectedBytes};
 
 /// The [`whole`] blob from the intact blocks of the local file, if there is one, and from `sources`. These are in the
 /// order of preference, and each may have a copy, any fragment, or nothing.
@@ -23,7 +23,7 @@ pub async fn content(
     id: BlobId,
 ) -> Result<BlobContent, FetchError> {
     // The store marks a file that it cannot open as damaged.
-    let local = store.open_stored(group, id).await.ok().flatten().map(BlobHolder::file);
+    let local = store.open_to_read(group, id, ExpectedBytes::ALL).await.ok().flatten().map(BlobHolder::file);
     let peers = sources.iter().map(|target| BlobHolder::peer(client, target.clone(), group, None));
     whole(local.into_iter().chain(peers).collect(), id).await
 }

@@ -14,13 +14,17 @@ use tokio::time::timeout;
 
 use crate::blob::format::BLOCK;
 use crate::blob::peer::{FetchError, PROGRESS_TIMEOUT};
-use crate::blob::{BlobClaim, BlobForm, BlobStore, StoredBlob, fragment};
+use crate::blob::{BlobClaim, BlobForm, BlobStore, ExpectedBytes, StoredBlob, fragment};
 
 /// Handles [`FRAGMENT`](super::FRAGMENT) by describing the local file and streaming the selected blocks, verified.
 /// The first block is verified before the response is sent.
 pub async fn serve_fragment(store: &BlobStore, head: Bytes) -> Result<(Bytes, Body), CallError> {
     let request: FragmentRequest = decode(&head)?;
-    serve_fragment_from(store.open_stored(request.group, request.id).await?.ok_or(CallError::NotHeld)?, head).await
+    let stripes = request.blocks.map_or(0, |blocks| blocks.stripes.end.saturating_sub(blocks.stripes.start));
+    let expected = ExpectedBytes(stripes.saturating_mul(BLOCK as u64));
+
+    let stored = store.open_to_read(request.group, request.id, expected).await?;
+    serve_fragment_from(stored.ok_or(CallError::NotHeld)?, head).await
 }
 
 /// As [`serve_fragment`], from a file that is open.

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::ops::Bound;
+use std::ops::{Bound, Range};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -22,6 +22,8 @@ pub(super) struct Disk {
     pub(super) life: u64,
     pub(super) operations: u64,
     pub(super) lookups: u64,
+    /// While reads are traced: the inode and range of each read of the device.
+    pub(super) reads: Option<Vec<(u64, Range<u64>)>>,
     /// Inodes that fail to read because of a latent sector error.
     pub(super) latent: BTreeSet<u64>,
     pub(super) crash_at: Option<u64>,
@@ -148,6 +150,16 @@ impl Disk {
             *left -= 1;
         }
         Ok(())
+    }
+
+    /// Traces a read, unless an earlier one has brought all of its bytes into the page cache.
+    pub(super) fn trace_read(&mut self, inode: u64, range: Range<u64>) {
+        let Some(reads) = &mut self.reads else { return };
+        let is_cached =
+            reads.iter().any(|(other, read)| *other == inode && read.start <= range.start && range.end <= read.end);
+        if !is_cached {
+            reads.push((inode, range));
+        }
     }
 
     /// Fails if the file is on the failing mount.

@@ -72,7 +72,16 @@ impl File for SimulatedFile {
             let count = rest.len().min(buffer.len());
             buffer[..count].copy_from_slice(&rest[..count]);
             record(JobStep::Read(count as u64));
+            disk.trace_read(self.inode, offset..offset + count as u64);
             Ok(count)
+        })
+    }
+
+    /// It takes no time, because no later read is spared its own.
+    fn read_ahead(&self, offset: u64, len: u64) -> io::Result<()> {
+        self.with(|disk| {
+            disk.trace_read(self.inode, offset..offset + len);
+            Ok(())
         })
     }
 

@@ -22,7 +22,7 @@ pub(super) struct HeldLanes {
 impl HeldLanes {
     pub fn of_kind(&self, kind: &str) -> HeldJobs {
         let jobs = match kind {
-            "blob-read" | "blob-code" | "log-read" => &self.reading,
+            "blob-read" | "blob-hint" | "blob-code" | "log-read" => &self.reading,
             "blob-write" | "blob-sync" | "log" | "log-files" | "index-sync" => &self.writing,
             _ => &self.mixed,
         };

@@ -12,6 +12,7 @@ mod timed;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::ops::Range;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
@@ -79,6 +80,7 @@ impl SimulatedFiles {
             life: 0,
             operations: 0,
             lookups: 0,
+            reads: None,
             latent: BTreeSet::new(),
             crash_at: None,
             crashed: false,
@@ -140,6 +142,16 @@ impl SimulatedFiles {
     /// The number of existing files that were opened, listed or looked up so far.
     pub fn lookups(&self) -> u64 {
         self.disk.lock().lookups
+    }
+
+    /// Starts a new trace of reads, which assumes that the page cache is empty now and keeps all that is read.
+    pub fn trace_reads(&self) {
+        self.disk.lock().reads = Some(Vec::new());
+    }
+
+    /// The ranges of files that were read from the device since [`trace_reads`](Self::trace_reads), in order.
+    pub fn traced_reads(&self) -> Vec<Range<u64>> {
+        self.disk.lock().reads.iter().flatten().map(|(_, range)| range.clone()).collect()
     }
 
     /// The number of handles that are open now.

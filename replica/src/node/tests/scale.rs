@@ -4,6 +4,7 @@ use holdfast_wire::bucket::AckMode;
 use holdfast_wire::scrub::ScrubCommand;
 
 use super::*;
+use crate::blob::ExpectedBytes;
 use crate::custody::wanted::RepairLimits;
 use crate::file::Files;
 use crate::index::command::Command;
@@ -216,7 +217,8 @@ async fn one_miss_in_a_read_of_a_client_or_a_peer_has_all_files_compared() {
             let target = peer.member().peers().target(host.id()).unwrap();
             assert!(crate::blob::peer::read(peer.member().client(), &target, SHARD, blob(7), (0, 1)).await.is_err());
         } else {
-            assert!(crate::service::readable::open(&host.handler.custody, SHARD, blob(7)).await.is_err());
+            let opening = crate::service::readable::open(&host.handler.custody, SHARD, blob(7), ExpectedBytes::ALL);
+            assert!(opening.await.is_err());
         }
         cluster.until("it reports that it is whole", || host.handler.custody.repair.missing(SHARD) == 0).await;
         assert!((0..40).all(|number| cluster.has_file(2, blob(number))));

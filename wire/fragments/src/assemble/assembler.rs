@@ -44,13 +44,22 @@ impl BlobAssembler {
     }
 
     /// Gets the footer from the first holder that has one. The next is asked when one fails or is silent.
-    pub async fn open(mut holders: Vec<BlobHolder>, id: BlobId) -> Result<Self, FetchError> {
+    pub async fn open(holders: Vec<BlobHolder>, id: BlobId) -> Result<Self, FetchError> {
+        Self::open_with(holders, id, false).await
+    }
+
+    /// As [`open`](Self::open), for a read of the whole blob.
+    pub async fn open_whole(holders: Vec<BlobHolder>, id: BlobId) -> Result<Self, FetchError> {
+        Self::open_with(holders, id, true).await
+    }
+
+    async fn open_with(mut holders: Vec<BlobHolder>, id: BlobId, is_whole: bool) -> Result<Self, FetchError> {
         let (mut unasked, mut asked, mut failure) = (0..holders.len(), FuturesUnordered::new(), CallError::NotHeld);
         loop {
             let latest = unasked.next();
             if let Some(index) = latest {
                 let source = holders[index].source.clone();
-                asked.push(async move { (index, source.describe(id).await) });
+                asked.push(async move { (index, source.describe(id, is_whole).await) });
             }
             let response = tokio::select! {
                 biased;

@@ -67,7 +67,7 @@ pub fn read_with_footer(
 /// # Errors
 /// [`FetchError::Holder`] if no holder has a valid footer, and [`FetchError::NoGoodBlock`] if they have too few blocks.
 pub async fn whole(holders: Vec<BlobHolder>, id: BlobId) -> Result<BlobContent, FetchError> {
-    let assembler = BlobAssembler::open(holders, id).await?;
+    let assembler = BlobAssembler::open_whole(holders, id).await?;
     let outline = assembler.outline().clone();
     Ok(content_of(outline, started(assembler.read(0..u64::MAX)).await?))
 }

@@ -38,6 +38,11 @@ pub struct FragmentSelection {
     pub stripes: Range<u64>,
 }
 
+impl FragmentSelection {
+    /// No fragment has this code, so no holder sends a block. It only announces that all of them will be requested.
+    pub const READ_AHEAD: Self = Self { k: CodeWidth::COPIES, seat: None, stripes: 0..u64::MAX };
+}
+
 #[derive(Serialize, Deserialize)]
 pub struct FragmentResponse {
     pub held: HeldBlob,

@@ -49,12 +49,13 @@ pub(super) enum ShareEvent {
 }
 
 impl ShareSource {
-    /// Reads the footer.
-    pub async fn describe(self, id: BlobId) -> Result<(BlobForm, BlobOutline), CallError> {
+    /// Reads the footer. `precedes_whole_read` lets a node read a small file in the same pass.
+    pub async fn describe(self, id: BlobId, precedes_whole_read: bool) -> Result<(BlobForm, BlobOutline), CallError> {
         match self {
             Self::File(file) => Ok((file.held().form, BlobOutline::of(id, &*file))),
             Self::Node(link, group) => {
-                let request = FragmentRequest { group, id, footer: true, blocks: None };
+                let blocks = precedes_whole_read.then_some(FragmentSelection::READ_AHEAD);
+                let request = FragmentRequest { group, id, footer: true, blocks };
                 let (response, _) = rpc::request(&*link.service, request, peer::PROGRESS_TIMEOUT).await?;
                 Ok((response.held.form, response.into_outline(id)?))
             }
