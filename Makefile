@@ -34,6 +34,8 @@
 ##                            MinIO of the suite `interop`; `--baseline BINARY` adds another build
 ##                          overload: stored objects and p99 against the offered load on throttled volumes, also for MinIO and
 ##                            `--baseline BINARY`; draws docs/results/overload.svg (requires root)
+##                          iops: PUTs and GETs a second on volumes that are limited by IOPS, also for MinIO and
+##                            `--baseline BINARY` (requires root)
 ##                          growth: three nodes become six under load; draws docs/results/growth.svg
 ##                          disk-swap: the time to swap a disk, beside the MinIO of the suite `interop` (requires root)
 ##                          ranges: the bytes that small ranges cost on disk and between nodes, beside that MinIO
@@ -164,7 +166,7 @@ mutants: toolchain
 # In a container, MinIO needs a loopback address other than 127.0.0.1.
 BENCH_NETWORK = $(and $(filter peers,$(ARGS)),$(wildcard /.dockerenv /run/.containerenv),$(wildcard $(TOOLS)/interop/bin/minio)$(shell command -v minio),.ci/own-network)
 # These have rules of their own below. All other ARGS go to tests/examples/bench.rs.
-MEASUREMENTS := measure parsers flood tenants overload growth disk-swap ranges
+MEASUREMENTS := measure parsers flood tenants overload iops growth disk-swap ranges
 .PHONY: $(MEASUREMENTS)
 BENCH_PROFILE ?= dist
 bench: toolchain
@@ -194,6 +196,10 @@ overload: toolchain
 	cargo build --profile $(BENCH_PROFILE) --locked -p holdfast --features holdfast/jemalloc --bin holdfast
 	python3 -B tests/overload/bench.py --holdfast "$$CARGO_TARGET_DIR/$(BENCH_PROFILE)/holdfast" $(addprefix --minio ,$(wildcard $(TOOLS)/interop/bin/minio)) \
 	  --results "$$CARGO_TARGET_DIR/overload" --plot docs/results/overload.svg $(ARGS)
+
+iops: toolchain
+	cargo build --profile $(BENCH_PROFILE) --locked -p holdfast --features holdfast/jemalloc --bin holdfast
+	python3 -B tests/overload/iops.py --holdfast "$$CARGO_TARGET_DIR/$(BENCH_PROFILE)/holdfast" $(addprefix --minio ,$(wildcard $(TOOLS)/interop/bin/minio)) $(ARGS)
 
 growth: toolchain tools build-slow-tests
 	PLOT="$(CURDIR)/docs/results/growth.svg" TEST_PROFILE=test .ci/tests some e2e balance::three --nocapture

@@ -68,15 +68,18 @@ def measure_curve(new_store: Callable[[], Store], volume: Volume, stretch: float
     return [measure_point(new_store(), volume, offered, seconds * stretch) for offered, seconds in volume.steps.items()]
 
 
-def measure_store(name: str, folder: Path, arguments: argparse.Namespace) -> None:
-    binary = getattr(arguments, name)
+def store_named(name: str, binary: Path, folder: Path, *, erasure: bool) -> tuple[str, Callable[[], Store]]:
+    """The label of one of `STORES`, and a function that makes a new cluster of it."""
     if name == "minio":
-        new_store = functools.partial(Minio, binary, folder)
-        label = "MinIO, 2+1"
-    else:
-        new_store = functools.partial(Holdfast, binary, folder, erasure=arguments.erasure)
-        version = run([binary, "--version"], environment()).stdout.split()[1]
-        label = f"{name.title()} {version}, {'2+1' if arguments.erasure else 'three copies'}"
+        return "MinIO, 2+1", functools.partial(Minio, binary, folder)
+
+    version = run([binary, "--version"], environment()).stdout.split()[1]
+    label = f"{name.title()} {version}, {'2+1' if erasure else 'three copies'}"
+    return label, functools.partial(Holdfast, binary, folder, erasure=erasure)
+
+
+def measure_store(name: str, folder: Path, arguments: argparse.Namespace) -> None:
+    label, new_store = store_named(name, getattr(arguments, name), folder, erasure=arguments.erasure)
 
     arguments.results.mkdir(parents=True, exist_ok=True)
     for key in arguments.volumes:
