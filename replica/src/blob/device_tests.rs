@@ -40,7 +40,7 @@ async fn with_hidden_damage(len: usize, is_coded: bool, from_end: usize) -> Blob
 
 #[tokio::test(start_paused = true)]
 async fn verification_finds_damage_below_the_cache_in_footers_and_last_blocks() {
-    for (len, from_end) in [(100_003, 1), (100_003, 58), (100_003, 999), (362_147, 999)] {
+    for (len, from_end) in [(100_003, 1), (100_003, 58), (100_003, 999), (362_147, 999), (5_000_003, 58)] {
         for is_coded in [false, true] {
             let store = with_hidden_damage(len, is_coded, from_end).await;
             assert!(store.verify(GROUP, BLOB).await.is_err(), "{len} bytes, {from_end}, coded: {is_coded}");

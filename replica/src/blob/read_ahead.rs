@@ -22,7 +22,7 @@ use crate::file::File;
 /// How many bytes a stream requests from a slow device at once. A hard disk transfers them in about the time of a seek.
 pub(super) const WINDOW: u64 = 2 << 20;
 /// The largest file that is read in one pass. It leaves room for a footer and for the overhead of encryption.
-const WHOLE_FILE_MAX: u64 = WINDOW + READ as u64;
+pub(super) const WHOLE_FILE_MAX: u64 = WINDOW + READ as u64;
 /// A stream that has waited this long for a chunk reads ahead by windows. A faster device is left to the kernel's own
 /// read-ahead, whose larger pages cost less CPU time.
 const SLOW_WAIT: Duration = Duration::from_millis(4);

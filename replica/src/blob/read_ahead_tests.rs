@@ -154,3 +154,15 @@ async fn a_file_with_a_cached_name_is_read_ahead_only_if_its_start_is_not_cached
         assert_eq!(rig.faults.waited.swap(0, Ordering::Relaxed), waited, "{evicted:?}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_small_file_is_verified_from_its_start_to_its_footer() {
+    let fragment = ColdBlob::fragment(256 * KIB).await;
+    assert_eq!(fragment.store.verify(GROUP, BLOB).await.unwrap(), Some(256 * KIB));
+    fragment.assert_one_pass();
+
+    // Its footer begins in one chunk and ends in the next.
+    let copy = ColdBlob::copy(2 * CHUNK - 9).await;
+    assert_eq!(copy.store.verify(GROUP, BLOB).await.unwrap(), Some(2 * CHUNK - 9));
+    assert_eq!(copy.disk.traced_reads(), [0..CHUNK, CHUNK..2 * CHUNK, 2 * CHUNK..copy.file_len()]);
+}
