@@ -41,6 +41,9 @@ pub mod peer;
 mod pins;
 mod progress;
 mod queue;
+mod read_ahead;
+#[cfg(test)]
+mod read_ahead_tests;
 pub mod reader;
 mod set_aside;
 mod staged;
@@ -48,6 +51,7 @@ pub mod stats;
 pub mod store;
 mod stored;
 pub mod verbatim;
+mod verify;
 pub mod writer;
 
 #[cfg(test)]
@@ -66,6 +70,7 @@ pub use pair::DiskPair;
 pub use pins::DeletionGuard;
 pub use progress::BlobProgress;
 pub use queue::WorkClass;
+pub use read_ahead::ExpectedBytes;
 pub use reader::BlobReader;
 pub use stats::BlobStats;
 pub use store::{BlobOptions, BlobStore, ListedBlob};
