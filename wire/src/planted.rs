@@ -30,6 +30,10 @@ pub enum PlantedBug {
     EntriesUnsynced,
     /// A blob's name is not synced.
     NameUnsynced,
+    /// A group of blobs is renamed before it is synced.
+    RenamedUnsynced,
+    /// A group of blobs does not sync the last of its directories.
+    DirectorySkipped,
     /// A write is acknowledged when the leader alone has it.
     OneReplica,
     /// A blob's bytes are not synced.
@@ -218,7 +222,7 @@ pub enum PlantedBug {
 
 impl PlantedBug {
     /// Every bug, by its name.
-    pub const ALL: [(&'static str, Self); 105] = [
+    pub const ALL: [(&'static str, Self); 107] = [
         ("vote-unsynced", Self::VoteUnsynced),
         ("heartbeat-waits", Self::HeartbeatWaits),
         ("vote-times-out", Self::VoteTimesOut),
@@ -232,6 +236,8 @@ impl PlantedBug {
         ("proposes-without-lease", Self::ProposesWithoutLease),
         ("entries-unsynced", Self::EntriesUnsynced),
         ("name-unsynced", Self::NameUnsynced),
+        ("renamed-unsynced", Self::RenamedUnsynced),
+        ("directory-skipped", Self::DirectorySkipped),
         ("one-replica", Self::OneReplica),
         ("blob-unsynced", Self::BlobUnsynced),
         ("lease-unchecked", Self::LeaseUnchecked),

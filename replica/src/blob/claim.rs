@@ -18,6 +18,7 @@ use holdfast_wire::id::{BlobId, GroupId};
 use tokio::sync::Mutex;
 
 use super::buffer::{BufferBatch, Buffers};
+use super::commit::commit;
 use super::content::{BlobContent, BlockCutter};
 use super::encode::{EncoderInput, EncoderPlan, FileEncoder};
 use super::error::{BlobError, Damage};
@@ -124,11 +125,7 @@ impl BlobClaim {
             return Err(BlobError::Source(CallError::Aborted));
         }
         let job = DiskJob::finish(left.len(), staged.is_made());
-        let finish = move || {
-            let _until_it_has_its_name = right;
-            staged.finish(left, &[])
-        };
-        self.shared.syncing.run_job(job, finish).await
+        commit(&self.shared, job, right, move || staged.write_last(left, &[])).await
     }
 
     fn trailer(&self, len: u64, created_ms: u64) -> BlobTrailer {
@@ -147,6 +144,7 @@ impl BlobClaim {
         let right = self.right.clone().lock_owned().await;
         let purpose = if plan.form == BlobForm::Copy { StagingPurpose::Replace } else { StagingPurpose::Fragment };
         let mut staged = StagedFile::new(self.shared.clone(), self.group, self.id, purpose);
+        staged.expect_blob(plan.trailer.len, plan.form);
         let staged = self.shared.writing.run(move || staged.admit().map(|()| staged)).await?;
         let file =
             ReplacementFile { staged, encoder, left: BufferBatch::default(), buffers: self.shared.buffers.clone() };
@@ -172,16 +170,15 @@ impl BlobClaim {
 
         let mut file = job.await?;
         let step = DiskJob::finish(file.left.len() + batch.len() * BLOCK, file.staged.is_made());
-        let finish = move || {
-            let _until_it_has_its_name = right;
+        let write_last = move || {
             file.encode(&batch)?;
             let footer = file.encoder.footer()?;
             if expected.is_some_and(|expected| expected.bytes() != footer) {
                 return Err(plan.differs());
             }
-            file.staged.finish(file.left, &footer)
+            file.staged.write_last(file.left, &footer)
         };
-        self.shared.syncing.run_job(step, finish).await
+        commit(&self.shared, step, right, write_last).await
     }
 }
 

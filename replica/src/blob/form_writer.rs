@@ -20,7 +20,9 @@ impl BlobStore {
     pub fn create_in_form(&self, trailer: BlobTrailer, form: BlobForm) -> Result<FormWriter, BlobError> {
         Ok(match form {
             BlobForm::Copy => {
-                FormWriter { writer: self.create_copy(trailer.group, trailer.id, trailer.created_ms)?, cutter: None }
+                let mut writer = self.create_copy(trailer.group, trailer.id, trailer.created_ms)?;
+                writer.expect_blob(trailer.len, form);
+                FormWriter { writer, cutter: None }
             }
             BlobForm::Fragment(kind) => FormWriter {
                 writer: BlobWriter::create_cut_fragment(&self.0, trailer, kind)?,

@@ -58,6 +58,23 @@ impl Lanes {
         (lane, Occupancy(jobs.clone()))
     }
 
+    /// Runs `work` on the least busy lane, and passes its result to `then` once its I/O is complete.
+    pub fn dispatch<T: Send + 'static>(
+        &self,
+        may_add_lane: bool,
+        work: impl FnOnce() -> T + Send + 'static,
+        then: impl FnOnce(T) + Send + 'static,
+    ) {
+        let (lane, occupancy) = self.occupy(may_add_lane);
+        lane.submit(Box::new(move || {
+            let output = work();
+            after_io(move || {
+                drop(occupancy);
+                then(output);
+            });
+        }));
+    }
+
     /// Runs `work` on the least busy lane. Dropping the future does not stop the work.
     pub async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
         let (lane, occupancy) = self.occupy(false);

@@ -18,6 +18,7 @@ mod buffer;
 mod claim;
 #[cfg(test)]
 mod claim_tests;
+mod commit;
 #[cfg(test)]
 mod crash_tests;
 mod delete;
@@ -42,6 +43,7 @@ mod pins;
 mod progress;
 mod queue;
 pub mod reader;
+pub mod refill_batch;
 mod set_aside;
 mod staged;
 pub mod stats;

@@ -1,10 +1,11 @@
 //! The staging file of a blob, which gets its final name only once all data is on disk. All of this runs on lanes.
 //!
 //! Data is written with direct I/O, which saves a memory allocation and a copy, and leaves the page cache to the log
-//! and the index. The footer, and data too short to justify its own device write, go through the page cache.
+//! and the index. The footer, and data too short to justify its own device write, go through the page cache. A direct
+//! write allocates at once, so space is reserved ahead of it. Concurrent uploads would otherwise interleave on the disk.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -16,12 +17,18 @@ use super::buffer::BufferBatch;
 use super::error::{BlobError, write_error};
 use super::stats::count;
 use super::store::{BlobStoreShared, absent_is_fine};
+use super::stored::BlobForm;
+use super::{format, fragment};
 use crate::file::{ALIGNED, File, OpenMode, check_in_place, is_full};
 
 /// The minimum size of a direct write.
 pub(super) const DIRECT_FROM: usize = 128 << 10;
 /// After this many bytes, free space is checked and writeback is started for any data that went through the page cache.
 const WRITEBACK: u64 = 2 << 20;
+/// The most bytes that are reserved beyond a write.
+const RESERVED_AHEAD: u64 = 16 << 20;
+/// A file of unknown length reserves this multiple of what it has so far.
+const GROWTH: u64 = 4;
 
 /// What a file is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,6 +52,10 @@ pub(super) struct StagedFile {
     len: u64,
     /// Writeback has been started for everything before this offset.
     begun: u64,
+    /// The final length, if it is known. It only guides reservations.
+    expected_len: Option<u64>,
+    /// Space may be reserved up to this offset.
+    reserved: u64,
     /// Whether it may use half of the reserve, because it frees more than it takes.
     makes_room: bool,
     finished: bool,
@@ -53,7 +64,30 @@ pub(super) struct StagedFile {
 impl StagedFile {
     pub fn new(shared: Arc<BlobStoreShared>, group: GroupId, id: BlobId, purpose: StagingPurpose) -> Self {
         let part = shared.part_path(group, id);
-        Self { shared, group, id, purpose, part, file: None, len: 0, begun: 0, makes_room: false, finished: false }
+        Self {
+            shared,
+            group,
+            id,
+            purpose,
+            part,
+            file: None,
+            len: 0,
+            begun: 0,
+            expected_len: None,
+            reserved: 0,
+            makes_room: false,
+            finished: false,
+        }
+    }
+
+    /// Announces that the file will hold a blob of `len` bytes in this form, which must be valid.
+    pub fn expect_blob(&mut self, len: u64, form: BlobForm) {
+        self.expected_len = Some(match form {
+            BlobForm::Copy => len.saturating_add(format::footer_len(len)),
+            BlobForm::Fragment(kind) => {
+                fragment::blocks_len(len, kind).saturating_add(fragment::footer_len(len, kind.k))
+            }
+        });
     }
 
     pub fn is_made(&self) -> bool {
@@ -80,6 +114,7 @@ impl StagedFile {
     /// Appends full runs, of which there may be none.
     pub fn write(&mut self, runs: &BufferBatch) -> Result<(), BlobError> {
         let file = self.file()?;
+        self.reserve_ahead(&*file, self.len + runs.len() as u64);
         file.write_runs_at(&runs.slices(0..runs.len()), self.len).map_err(unwritten)?;
         self.len += runs.len() as u64;
         count(&self.shared.counters.bytes_written, runs.len() as u64);
@@ -92,29 +127,95 @@ impl StagedFile {
         Ok(())
     }
 
-    /// Writes the remaining data and the footer, syncs the file, renames it and syncs the directory.
-    pub fn finish(mut self, left: BufferBatch, footer: &[u8]) -> Result<(), BlobError> {
+    /// Reserves space beyond a write that ends at `end`, unless that could bring the disk near its reserve.
+    fn reserve_ahead(&mut self, file: &dyn File, end: u64) {
+        if end <= self.reserved {
+            return;
+        }
+
+        let remaining = self.expected_len.map_or(end.saturating_mul(GROWTH), |len| len.saturating_sub(end));
+        let until = end + remaining.min(RESERVED_AHEAD);
+        if self.shared.can_spare(until - self.len) {
+            self.reserve(file, until);
+        }
+    }
+
+    /// Errors are left to the write, which may need less space. A reservation that fails may still have taken some.
+    fn reserve(&mut self, file: &dyn File, until: u64) {
+        let from = self.reserved.max(self.len);
+        if from < until {
+            drop(file.reserve(from, until - from));
+            self.reserved = until;
+        }
+    }
+
+    /// Writes the remaining data and the footer. The file is then ready for its [commit](super::commit).
+    pub fn write_last(mut self, left: BufferBatch, footer: &[u8]) -> Result<Self, BlobError> {
         let file = self.file()?;
         let final_len = self.len + (left.len() + footer.len()) as u64;
+        // The file system itself keeps a file together that takes one write through the page cache.
+        if self.len > 0 || left.len() >= DIRECT_FROM {
+            self.reserve(&*file, final_len);
+        }
         self.write_end(&*file, left, footer).map_err(unwritten)?;
-        let (shared, group, id) = (&*self.shared, self.group, self.id);
+        self.len = final_len;
+
+        if self.reserved > final_len {
+            // Truncating a file to its own length frees the space beyond its end.
+            self.file()?.set_len(final_len).map_err(unwritten)?;
+        }
+        Ok(self)
+    }
+
+    /// Syncs the file, renames it and syncs the directory.
+    pub fn commit_alone(self) -> Result<(), BlobError> {
+        self.sync()?;
+        self.rename()?;
+        let named = sync_names(&self.shared, &self.directory());
+        self.confirm(named)
+    }
+
+    pub fn start_writeback(&self) -> Result<(), BlobError> {
+        self.written().start_writeback(self.begun, self.len - self.begun).map_err(unwritten)
+    }
+
+    pub fn await_writeback(&self) -> Result<(), BlobError> {
+        synced(&self.shared, self.written().await_writeback())
+    }
+
+    pub fn sync(&self) -> Result<(), BlobError> {
+        let shared = &*self.shared;
         count(&shared.counters.syncs, 1);
         let unsynced = self.purpose == StagingPurpose::Fragment && PlantedBug::FragmentUnsynced.is_planted();
         if !unsynced && !PlantedBug::BlobUnsynced.is_planted() {
             let began = Instant::now();
-            synced(shared, file.sync_data())?;
+            synced(shared, self.written().sync_data())?;
             shared.counters.sync_times.record(began.elapsed());
         }
+        Ok(())
+    }
 
-        synced(shared, shared.prepare(group))?;
-        let path = shared.path(group, id);
-        check_in_place(&*file, &self.part, final_len).map_err(unwritten)?;
-        let renamed = shared.in_directories(Some(group), || shared.files.rename(&self.part, &path));
-        renamed.map_err(|e| write_error("renaming a staged blob", e))?;
-        let named = match PlantedBug::NameUnsynced.is_planted() {
-            true => Ok(()),
-            false => shared.sync_dir(path.parent().expect("blobs lie in directories")),
-        };
+    /// Gives the synced file its name. It must then be [confirmed](Self::confirm).
+    pub fn rename(&self) -> Result<(), BlobError> {
+        let shared = &*self.shared;
+        synced(shared, shared.prepare(self.group))?;
+
+        let path = shared.path(self.group, self.id);
+        check_in_place(self.written(), &self.part, self.len).map_err(unwritten)?;
+        let renamed = shared.in_directories(Some(self.group), || shared.files.rename(&self.part, &path));
+        renamed.map_err(|e| write_error("renaming a staged blob", e))
+    }
+
+    /// The directory of the file's final name.
+    pub fn directory(&self) -> PathBuf {
+        let mut path = self.shared.path(self.group, self.id);
+        path.pop();
+        path
+    }
+
+    /// Ends the commit of a renamed file. `named` is the result of syncing its directory.
+    pub fn confirm(mut self, named: io::Result<()>) -> Result<(), BlobError> {
+        let (shared, group, id) = (&*self.shared, self.group, self.id);
         match named {
             Ok(()) => {}
             // The old file is gone, so the new one has to stay. A power failure may bring back either, so neither counts
@@ -127,7 +228,7 @@ impl StagedFile {
                 // The name may not survive a power failure, and the blob has not been acknowledged to anyone.
                 let failed = synced(shared, Err(error));
                 if self.purpose == StagingPurpose::New {
-                    drop(shared.files.remove_file(&path));
+                    drop(shared.files.remove_file(&shared.path(group, id)));
                 }
                 return failed;
             }
@@ -150,6 +251,10 @@ impl StagedFile {
         file.write_all_at(&tail.concat(), self.len + direct as u64)?;
         count(&self.shared.counters.bytes_written, (left.len() + footer.len()) as u64);
         Ok(())
+    }
+
+    fn written(&self) -> &dyn File {
+        self.file.as_deref().expect("the last write has created the file")
     }
 
     fn file(&mut self) -> Result<Arc<dyn File>, BlobError> {
@@ -183,6 +288,11 @@ impl Drop for StagedFile {
             }
         });
     }
+}
+
+/// Makes the names of the files durable that have been renamed into `directory`.
+pub(super) fn sync_names(shared: &BlobStoreShared, directory: &Path) -> io::Result<()> {
+    if PlantedBug::NameUnsynced.is_planted() { Ok(()) } else { shared.sync_dir(directory) }
 }
 
 fn unwritten(error: io::Error) -> BlobError {

@@ -23,6 +23,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, OnceCell};
 
 use super::buffer::Buffers;
+use super::commit::Commits;
 use super::error::{BlobError, Damage, read_error, write_error};
 use super::lanes::Lanes;
 use super::leases::ReadLeases;
@@ -95,6 +96,7 @@ pub(super) struct BlobStoreShared {
     /// Reads copies that are about to be coded, and encodes them.
     pub coding: QueuedLanes,
     pub queue: Arc<DiskQueue>,
+    pub commits: Commits,
     pub buffers: Arc<Buffers>,
     pub counters: Counters,
     /// Makes the file names in the staging directory unique.
@@ -309,6 +311,7 @@ impl BlobStoreShared {
             syncing: queued(Lanes::new(&files, "blob-sync", options.sync_lanes).up_to(MOST_JOBS)),
             coding: queued(Lanes::background(&files, "blob-code")),
             queue,
+            commits: Commits::default(),
             buffers: Buffers::new(),
             mount: files.mount_point(&dir).ok(),
             files,
@@ -420,6 +423,14 @@ impl BlobStoreShared {
     /// Fails if less than half of the reserve is free.
     pub fn check_space_within_reserve(&self) -> Result<(), BlobError> {
         self.check_free(2)
+    }
+
+    /// Whether the reserve stays free even if twice the most concurrent jobs each take `bytes` at the same moment.
+    pub fn can_spare(&self, bytes: u64) -> bool {
+        let needed = 2 * MOST_JOBS as u64 * bytes;
+        self.files
+            .space(&self.dir)
+            .is_ok_and(|space| space.available() >= self.options.reserve_of(space.total) + needed)
     }
 
     fn check_free(&self, reserve_divisor: u64) -> Result<(), BlobError> {

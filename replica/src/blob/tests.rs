@@ -139,6 +139,20 @@ async fn bytes_then_name_then_directory_are_synced_before_a_blob_is_reported() {
 }
 
 #[tokio::test]
+async fn a_large_file_reserves_its_space_once_and_frees_what_it_does_not_use() {
+    use std::os::unix::fs::MetadataExt;
+    let rig = Rig::new().await;
+    for (id, len, expected) in [(A, DIRECT_FROM - 1, 0), (B, 3 * BATCH, 1)] {
+        rig.put(id, &bytes(len, 1)).await;
+        let trace = std::mem::take(&mut *rig.faults.trace.lock());
+        assert_eq!(trace.iter().filter(|(call, _)| *call == "reserve").count(), expected, "{len} bytes");
+
+        let allocated = std::fs::metadata(rig.file(id)).unwrap().blocks() * 512;
+        assert!(allocated < (len + BATCH) as u64, "{allocated} bytes for {len}");
+    }
+}
+
+#[tokio::test]
 async fn leftovers_of_a_crash_are_removed_and_finished_blobs_stay() {
     let rig = Rig::new().await;
     rig.put(A, &bytes(1000, 1)).await;

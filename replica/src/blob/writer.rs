@@ -2,7 +2,7 @@
 //!
 //! Each byte is copied once, into a buffer suitable for direct I/O, while it is still in the CPU cache. At most two
 //! batches are held: one on the lane and one being filled. A blob that fits in one batch takes a single trip to a lane,
-//! from creating its file to syncing its name, because each trip wakes two threads.
+//! from creating its file to syncing its name, because each trip wakes two threads. A [group](super::commit) takes more.
 
 use std::collections::hash_map::Entry;
 use std::io;
@@ -17,6 +17,7 @@ use holdfast_wire::id::{BlobId, GroupId};
 use tokio::sync::Notify;
 
 use super::buffer::{BufferBatch, RUN};
+use super::commit::commit;
 use super::error::{BlobError, Damage};
 use super::format::{BlobTrailer, FooterBuilder};
 use super::fragment::{self, FragmentFooter, FragmentFooterBuilder, StoredFooter};
@@ -25,6 +26,7 @@ use super::queue::DiskJob;
 use super::staged::{StagedFile, StagingPurpose};
 use super::stats::count;
 use super::store::BlobStoreShared;
+use super::stored::BlobForm;
 
 /// The batch size in bytes while few blobs are being written.
 pub const BATCH: usize = 1 << 20;
@@ -137,6 +139,7 @@ impl BlobWriter {
         }
         let mut writer = Self::create(shared, group, id, created_ms, StagingPurpose::New)?;
         writer.sums = FileSums::Fragment(FragmentFooterBuilder::new(trailer, kind));
+        writer.expect_blob(trailer.len, BlobForm::Fragment(kind));
         Ok(writer)
     }
 
@@ -147,6 +150,13 @@ impl BlobWriter {
         kind: FragmentKind,
     ) -> Result<Self, BlobError> {
         Ok(Self { sums: FileSums::Elsewhere(0), ..Self::create_fragment(shared, trailer, kind)? })
+    }
+
+    /// Announces the blob's length before the first write, so that the file reserves just the space that it needs.
+    pub(super) fn expect_blob(&mut self, len: u64, form: BlobForm) {
+        if let BlobWriterState::Idle(staged) = &mut self.file {
+            staged.expect_blob(len, form);
+        }
     }
 
     /// When the blob was first written, Unix milliseconds.
@@ -273,11 +283,9 @@ impl CompleteBlob {
         let BlobWriter { claim, batch, .. } = writer;
         let shared = claim.shared.clone();
         let job = DiskJob::finish(batch.len(), staged.is_made());
-        let work = move || {
-            let _until_it_has_its_name = claim;
-            staged.finish(batch, footer.bytes()).map(|()| footer.trailer().len)
-        };
-        shared.syncing.run_job(job, work).await
+        let len = footer.trailer().len;
+        commit(&shared, job, claim, move || staged.write_last(batch, footer.bytes())).await?;
+        Ok(len)
     }
 
     /// As [`store`](Self::store), if the checksums match the sender's; [`Damage::Differs`] otherwise.

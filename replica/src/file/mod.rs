@@ -233,6 +233,11 @@ pub trait File: Send + Sync {
     fn start_writeback(&self, _offset: u64, _len: u64) -> io::Result<()> {
         Ok(())
     }
+    /// Waits for the writeback that was started. It gives no durability guarantee, but an error counts as a failed sync,
+    /// because the next sync will not report it again.
+    fn await_writeback(&self) -> io::Result<()> {
+        Ok(())
+    }
     /// Writes the file's dirty pages and evicts all its pages, so that reads go to the device. After a failed sync, the
     /// cache can contain data that never reached the device. Pages that are in use stay cached.
     fn forget_cached(&self) -> io::Result<()> {

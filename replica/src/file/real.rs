@@ -347,6 +347,10 @@ impl File for fs::File {
         sync_file_range(self, offset, len, libc::SYNC_FILE_RANGE_WRITE)
     }
 
+    fn await_writeback(&self) -> io::Result<()> {
+        await_writeback(self)
+    }
+
     #[cfg(target_os = "linux")]
     fn forget_cached(&self) -> io::Result<()> {
         // Unlike `fdatasync`, this costs nothing if no page is dirty.

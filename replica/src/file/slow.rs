@@ -163,6 +163,10 @@ impl File for SlowFile {
         self.inner.start_writeback(offset, len)
     }
 
+    fn await_writeback(&self) -> io::Result<()> {
+        self.inner.await_writeback()
+    }
+
     fn allocate(&self, len: u64) -> io::Result<()> {
         self.inner.allocate(len)
     }

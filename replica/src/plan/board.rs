@@ -33,7 +33,7 @@ const GAIN: f64 = 1e-6;
 const LEAVING: u32 = 2;
 /// A node receives one replica at a time for every so many that it lacks, and at most [`ENTERING_MAX`].
 const LACKING_EACH: f64 = 8.0;
-const ENTERING_MAX: u32 = 4;
+const ENTERING_MAX: u32 = 12;
 /// The minimum time between leadership moves of a group. It is longer than an operator's change takes to be observed.
 const SETTLE_MS: u64 = 10_000;
 

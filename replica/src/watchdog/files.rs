@@ -206,6 +206,10 @@ impl File for WatchedFile {
         self.disk.call(|| self.disk.writes.time(0, 0, || self.inner.start_writeback(offset, len)))
     }
 
+    fn await_writeback(&self) -> io::Result<()> {
+        self.disk.call(|| self.disk.writes.time(0, 0, || self.inner.await_writeback()))
+    }
+
     fn forget_cached(&self) -> io::Result<()> {
         self.disk.call(|| self.inner.forget_cached())
     }

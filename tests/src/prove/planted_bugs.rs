@@ -44,6 +44,9 @@ pub fn finder(fault: PlantedBug) -> Finder {
         | PlantedBug::NameUnsynced
         | PlantedBug::BlobUnsynced
         | PlantedBug::AppliedApart => Finder::Seeds(Scenario::Power),
+        PlantedBug::RenamedUnsynced | PlantedBug::DirectorySkipped => {
+            Finder::Test("blob::commit::tests::a_power_cut_leaves_a_groups_files_whole_or_unreported_and_absent")
+        }
         PlantedBug::OneReplica | PlantedBug::PurgeUnmarked | PlantedBug::AppliedTwice => Finder::Seeds(Scenario::Kill),
         PlantedBug::LeaseUnchecked | PlantedBug::StaleList => Finder::Seeds(Scenario::Partition),
         PlantedBug::HeartbeatWaits => Finder::Seeds(Scenario::SlowSync),

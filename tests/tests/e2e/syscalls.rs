@@ -73,7 +73,7 @@ async fn a_node_whose_sync_fails_exits_and_loses_no_acknowledged_write() {
 }
 
 /// Kinds of calls that change a disk. The process is killed as it enters one of them, before it is done. Nothing makes
-/// a file longer or shorter (`ftruncate`) but a start.
+/// a file longer or shorter (`ftruncate`) but a start. Reserving space for a blob, and freeing the rest, keep its length.
 const STEPS: [&str; 7] = [
     "pwrite64",
     "fdatasync",

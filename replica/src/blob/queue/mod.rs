@@ -36,7 +36,6 @@ pub(super) use self::limit::MOST_JOBS;
 use self::rests::Rests;
 use self::schedule::{Schedule, Slot, Ticket};
 use super::lanes::Lanes;
-use crate::file::after_io;
 
 /// Sends a job to a lane.
 type Launch = Box<dyn FnOnce(Slot) + Send>;
@@ -52,6 +51,34 @@ pub(super) struct QueuedLanes {
     lanes: Arc<Lanes>,
 }
 
+/// A job's place on the device. It counts as running, and its time steers the limit, until [`finish`](Self::finish).
+pub(super) struct DiskTurn<T> {
+    queue: Arc<DiskQueue>,
+    lanes: Arc<Lanes>,
+    slot: Slot,
+    done: oneshot::Sender<T>,
+}
+
+impl<T: Send + 'static> DiskTurn<T> {
+    /// Whether enough jobs may run at once to form groups, and the disk is quick enough to wait for one.
+    pub fn may_group(&self) -> bool {
+        self.slot.may_group
+    }
+
+    /// Runs `work` on a lane, and finishes with its result.
+    pub fn run(self, work: impl FnOnce() -> T + Send + 'static) {
+        let lanes = self.lanes.clone();
+        let may_add_lane = self.slot.may_add_lane;
+        lanes.dispatch(may_add_lane, work, move |output| self.finish(output));
+    }
+
+    /// Starts the jobs that have waited for this place, and responds to the caller.
+    pub fn finish(self, output: T) {
+        self.queue.complete(self.slot);
+        drop(self.done.send(output));
+    }
+}
+
 impl QueuedLanes {
     pub fn new(queue: &Arc<DiskQueue>, lanes: Lanes) -> Self {
         Self { queue: queue.clone(), lanes: Arc::new(lanes) }
@@ -65,26 +92,26 @@ impl QueuedLanes {
     /// Runs `work` when it is its turn. To order two jobs, submit the second only after the first has finished.
     /// Dropping the future drops the work, unless it has reached a lane.
     pub async fn run_job<T: Send + 'static>(&self, job: DiskJob, work: impl FnOnce() -> T + Send + 'static) -> T {
-        let scope = WorkScope::current();
-        let rests = &self.queue.rests[scope.class as usize];
-        if rests.is_none() && job.kind == JobKind::Other {
+        if job.kind == JobKind::Other && self.queue.rests[WorkScope::current().class as usize].is_none() {
             return self.lanes.run(work).await;
         }
+        self.take_turn(job, move |turn: DiskTurn<T>| turn.run(work)).await
+    }
+
+    /// Calls `begin`, which must not block, when it is the job's turn. Dropping the future drops `begin`, unless it has
+    /// been called.
+    pub async fn take_turn<T: Send + 'static>(
+        &self,
+        job: DiskJob,
+        begin: impl FnOnce(DiskTurn<T>) + Send + 'static,
+    ) -> T {
+        let scope = WorkScope::current();
+        let rests = &self.queue.rests[scope.class as usize];
 
         let (done, result) = oneshot::channel();
         let queue = self.queue.clone();
         let lanes = self.lanes.clone();
-        let launch = move |slot: Slot| {
-            let (lane, occupancy) = lanes.occupy(slot.may_add_lane);
-            lane.submit(Box::new(move || {
-                let output = work();
-                after_io(move || {
-                    drop(occupancy);
-                    queue.complete(slot);
-                    drop(done.send(output));
-                });
-            }));
-        };
+        let launch = move |slot: Slot| begin(DiskTurn { queue, lanes, slot, done });
 
         let Some(rests) = rests.clone() else {
             let _waiter = self.queue.submit(scope.class, job, launch);
@@ -99,6 +126,15 @@ impl QueuedLanes {
             // The runtime is shutting down.
             Err(_) => std::future::pending().await,
         }
+    }
+
+    /// Runs a step of jobs that already have their turns. See [`Lanes::dispatch`].
+    pub fn run_step<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+        then: impl FnOnce(T) + Send + 'static,
+    ) {
+        self.lanes.dispatch(false, work, then);
     }
 
     /// Runs `work` without a turn and without a waiter.

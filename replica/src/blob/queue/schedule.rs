@@ -34,6 +34,8 @@ pub(super) struct Slot {
     running_at_start: usize,
     /// Whether the disk's latency calls for more lanes than usual.
     pub may_add_lane: bool,
+    /// Whether the job may commit its file together with others.
+    pub may_group: bool,
 }
 
 struct WaitingJob<T> {
@@ -209,7 +211,10 @@ impl<T> Schedule<T> {
         queue.clock += job.cost / class.weight();
         queue.running += 1;
         queue.running_cost += job.cost;
-        Slot { class, job, started: now, running_at_start: self.running(), may_add_lane: self.limit.has_long_latency() }
+
+        let may_add_lane = self.limit.has_long_latency();
+        let may_group = !may_add_lane && self.limit.jobs() > FEW;
+        Slot { class, job, started: now, running_at_start: self.running(), may_add_lane, may_group }
     }
 
     fn meters(&mut self, class: WorkClass, job: DiskJob) -> impl Iterator<Item = &mut WorkMeter> {

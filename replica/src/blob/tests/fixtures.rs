@@ -164,6 +164,7 @@ impl File for FaultyFile {
         self.0.read_ahead(offset, len)
     }
     fn reserve(&self, offset: u64, len: u64) -> io::Result<()> {
+        self.1.note("reserve", &self.2);
         self.0.reserve(offset, len)
     }
     fn position(&self) -> io::Result<u64> {

@@ -2,8 +2,10 @@
 //! fragment reaches the disk.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
+use futures::stream::FuturesUnordered;
 use futures::{StreamExt, TryStreamExt};
 use holdfast_wire::id::{BlobId, ClusterId, GroupId, NodeId};
 use serde::{Deserialize, Serialize};
@@ -15,13 +17,14 @@ use super::target::Target;
 use super::{RestoreError, state_file};
 use crate::blob::BlobForm;
 use crate::blob::format::BlobTrailer;
+use crate::blob::refill_batch::{MOST_FILES, RefillBatch};
 use crate::custody::share;
 use crate::index::Index;
 use crate::node::NodeConfig;
 
 /// The number of blobs between two saves of the cursor.
 const PAGE: usize = if cfg!(test) { 4 } else { 1000 };
-/// The number of blobs that are copied concurrently.
+/// The number of blobs that are read concurrently.
 const PARALLEL: usize = 8;
 /// The attempts at a blob whose stream breaks off, before the other blobs in flight are given up too.
 const ATTEMPTS: u32 = 3;
@@ -120,8 +123,7 @@ impl Copier<'_> {
             Some(source) => source,
             None => *self.source.insert(target.source(plan).await?),
         };
-        let copies: Vec<_> = wanted.into_iter().map(|blob| copy_blob(target, plan, source, blob)).collect();
-        let results: Vec<_> = futures::stream::iter(copies).buffer_unordered(PARALLEL).try_collect().await?;
+        let results = copy_blobs(target, plan, source, wanted).await?;
         let skips = target.config.restore.as_ref().is_some_and(|restore| restore.skip_damaged);
         for (blob, damage) in results {
             let Some(damage) = damage else {
@@ -153,6 +155,38 @@ impl Copier<'_> {
             _ => Ok(()),
         }
     }
+}
+
+/// Reads a few blobs at a time, and commits their files in batches. Returns the results of [`copy_blob`].
+async fn copy_blobs(
+    target: &Target<'_>,
+    plan: &RestorePlan,
+    source: &dyn BackupSource,
+    wanted: Vec<WantedBlob>,
+) -> Result<Vec<(WantedBlob, Option<SourceError>)>, RestoreError> {
+    let batch = Arc::<RefillBatch>::default();
+    let mut backlog = wanted.len();
+    let mut running = FuturesUnordered::new();
+    let mut results = Vec::new();
+
+    for blob in wanted {
+        backlog -= 1;
+        batch.set_backlog(backlog);
+        running.push(batch.slot().scope(copy_blob(target, plan, source, blob)));
+
+        while batch.fetching() >= PARALLEL || running.len() >= MOST_FILES {
+            tokio::select! {
+                biased;
+                copied = running.next() => results.extend(copied.transpose()?),
+                () = batch.slot_freed() => {}
+            }
+        }
+    }
+
+    while let Some(copied) = running.try_next().await? {
+        results.push(copied);
+    }
+    Ok(results)
 }
 
 /// Returns the blob, with a description of the damage if the backup has no intact file of it.

@@ -146,7 +146,7 @@ fn a_dead_disk_of_48_with_1280_shards_is_rebuilt_by_all_others() {
 
     world.settle_all();
     let filling = world.plan().into_iter().filter(|step| step.what == MoveKind::Replica && step.to == NodeId(49));
-    assert_eq!(filling.count(), 4, "rebalancing fills the new disk from several others at once");
+    assert_eq!(filling.count(), 12, "rebalancing fills the new disk from several others at once");
 
     let world = World::of_machines("----", 12, 1280, 6);
     let (domains, world) = (world.domains(), world.without(&Vec::from_iter(1..=12)));

@@ -19,11 +19,13 @@ use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::blob::WorkClass;
+use crate::blob::refill_batch::{MOST_FILES, RefillBatch};
 use crate::custody::Custody;
 use crate::custody::wanted::{RepairItem, RepairOutcome};
 
-/// The number of concurrent fetches.
-const PARALLEL: usize = 4;
+/// There is one concurrent fetch for each node that can supply the blobs, within these limits.
+const FETCHES_MIN: usize = 4;
+const FETCHES_MAX: usize = 12;
 /// The interval between checks whether an upload has arrived. It applies only while one is expected.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The delay before failed fetches are retried.
@@ -35,6 +37,8 @@ const BATCH_TIME: Duration = Duration::from_secs(1);
 pub struct RepairWorker {
     custody: Arc<Custody>,
     running: FuturesUnordered<BoxFuture<'static, (RepairItem, RepairOutcome)>>,
+    /// Counts those of `running` that are still fetching, and gathers the files of the others.
+    refill: Arc<RefillBatch>,
     /// The blobs in `running`.
     busy: Vec<(GroupId, BlobId)>,
     /// The worst outcome in this round, which determines the pause before the next.
@@ -64,8 +68,12 @@ impl Worker for RepairWorker {
         }
         activity.progress(format!("{} queued", custody.repair.queued()));
         batch.retain(|item| !self.busy.contains(&(item.group, item.blob)));
-        let mut spare: BTreeSet<GroupId> = batch.iter().map(|item| item.group).collect();
-        spare.retain(|group| is_spare(&custody, *group));
+        let groups: BTreeSet<GroupId> = batch.iter().map(|item| item.group).collect();
+        let fetches = concurrent_fetches(&custody, &groups);
+        let spare: BTreeSet<GroupId> = groups.into_iter().filter(|group| is_spare(&custody, *group)).collect();
+        let mut repairs = batch.iter().filter(|item| !spare.contains(&item.group)).count();
+        self.refill.set_backlog(repairs);
+
         let end = Instant::now() + BATCH_TIME;
         self.worst = RepairOutcome::Settled;
         while !batch.is_empty() {
@@ -75,11 +83,16 @@ impl Worker for RepairWorker {
             let may_start = |item: &RepairItem| {
                 !spare.contains(&item.group) || self.busy.iter().all(|(group, _)| *group != item.group)
             };
-            let next = (self.running.len() < PARALLEL).then(|| batch.iter().position(may_start)).flatten();
+            let has_room = self.refill.fetching() < fetches && self.running.len() < MOST_FILES;
+            let next = has_room.then(|| batch.iter().position(may_start)).flatten();
             match next.and_then(|at| batch.remove(at)) {
                 Some(item) if spare.contains(&item.group) => self.start(item, WorkClass::Rebalancing),
-                Some(item) => self.start(item, WorkClass::Repair),
-                None => drop(timeout_at(end, self.finish_one(activity)).await),
+                Some(item) => {
+                    repairs -= 1;
+                    self.refill.set_backlog(repairs);
+                    self.start(item, WorkClass::Repair);
+                }
+                None => drop(timeout_at(end, self.make_room(activity)).await),
             }
         }
         let _ = timeout(POLL_INTERVAL, self.finish_all(activity)).await;
@@ -104,13 +117,32 @@ impl Worker for RepairWorker {
 
 impl RepairWorker {
     pub fn new(custody: Arc<Custody>) -> Self {
-        Self { custody, running: FuturesUnordered::new(), busy: Vec::new(), worst: RepairOutcome::Settled }
+        Self {
+            custody,
+            running: FuturesUnordered::new(),
+            refill: Arc::default(),
+            busy: Vec::new(),
+            worst: RepairOutcome::Settled,
+        }
     }
 
     fn start(&mut self, item: RepairItem, class: WorkClass) {
         let custody = self.custody.clone();
+        // A rebalanced shard fetches one blob at a time, so it could not fill a batch.
+        let slot = if class == WorkClass::Repair { self.refill.slot() } else { self.refill.unbatched_slot() };
         self.busy.push((item.group, item.blob));
-        self.running.push(Box::pin(async move { (item, item::get(&custody, item, class).await) }));
+        let fetch = async move { (item, item::get(&custody, item, class).await) };
+        self.running.push(Box::pin(slot.scope(fetch)));
+    }
+
+    /// Waits until a fetch has ended, or has all its bytes.
+    async fn make_room(&mut self, activity: &Activity) {
+        let refill = self.refill.clone();
+        tokio::select! {
+            biased;
+            () = self.finish_one(activity) => {}
+            () = refill.slot_freed() => {}
+        }
     }
 
     async fn finish_one(&mut self, activity: &Activity) {
@@ -145,6 +177,13 @@ impl RepairWorker {
             _ = pause => {}
         }
     }
+}
+
+/// A disk reads about one file at a time, so only more sources make more fetches worthwhile.
+fn concurrent_fetches(custody: &Custody, groups: &BTreeSet<GroupId>) -> usize {
+    let mut sources: BTreeSet<NodeId> = groups.iter().flat_map(|group| custody.member.peers_in(*group)).collect();
+    sources.retain(|node| custody.member.peer(*node).is_some());
+    sources.len().clamp(FETCHES_MIN, FETCHES_MAX)
 }
 
 /// Whether this node is a learner that nothing waits for: the group has all its copies without it, and none of them is
