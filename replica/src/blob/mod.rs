@@ -18,6 +18,7 @@ mod buffer;
 mod claim;
 #[cfg(test)]
 mod claim_tests;
+mod commit;
 #[cfg(test)]
 mod crash_tests;
 mod delete;
@@ -45,6 +46,7 @@ mod read_ahead;
 #[cfg(test)]
 mod read_ahead_tests;
 pub mod reader;
+pub mod refill_batch;
 mod set_aside;
 mod staged;
 pub mod stats;
