@@ -110,3 +110,5 @@ pub const LASTING_HOLDS_FORMAT: u8 = 6;
 pub const EXCERPT_FORMAT: u8 = 6;
 /// The outcome of CreateMultipartUpload names the upload.
 pub const UPLOAD_OUTCOME_FORMAT: u8 = 6;
+/// Blobs have [IDs that are ordered by time](crate::id::BlobId::timed), and a scrub keeps a position for each shard.
+pub const TIMED_BLOBS_FORMAT: u8 = 6;

@@ -97,6 +97,22 @@ hex128! {
     UploadId
 }
 
+impl BlobId {
+    /// An ID that sorts beside those of the same minute, so that a walk by ID follows the order of the files on a disk.
+    ///
+    /// ```text
+    /// bits 16–23 of the time | its bits 24–47 | its bits 0–15 | the lower 80 bits of `random`
+    /// ```
+    /// The first byte names the blob's directory, and changes every 65 seconds. Only speed may depend on the time in an
+    /// ID, because clocks can be wrong and older IDs are entirely random.
+    pub fn timed(unix_ms: u64, random: u128) -> Self {
+        let time = unix_ms.to_be_bytes();
+        let mut bytes = random.to_be_bytes();
+        bytes[..6].copy_from_slice(&[time[5], time[2], time[3], time[4], time[6], time[7]]);
+        Self(u128::from_be_bytes(bytes))
+    }
+}
+
 impl GroupId {
     /// The group that knows nodes, shards and buckets.
     pub const ROOT: GroupId = GroupId(0);
@@ -289,5 +305,20 @@ impl From<ObjectKey> for String {
 impl fmt::Display for ObjectKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn timed_blob_ids_keep_80_random_bits_and_ascend_within_their_directory() {
+        assert_eq!(BlobId::timed(0x0102_0304_0506, u128::MAX).to_string(), "040102030506ffffffffffffffffffff");
+
+        let start = 0x01a3_0012_0000;
+        let ids = [0, 1, 0xffff, 1 << 24].map(|later| BlobId::timed(start + later, u128::MAX - u128::from(later)));
+        assert!(ids.is_sorted() && ids.iter().all(|id| id.0 >> 120 == 0x12), "{ids:?}");
+        assert_eq!(BlobId::timed(start + (1 << 16), 0).0 >> 120, 0x13);
     }
 }

@@ -17,6 +17,7 @@ use futures::{Stream, StreamExt};
 use holdfast_fragments::progress::{self, NO_LIMIT, POLL_INTERVAL};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::error::CallError;
+use holdfast_wire::format::TIMED_BLOBS_FORMAT;
 use holdfast_wire::id::{BlobId, GroupId, NodeId, ObjectKey};
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::request::{Request, Response, TrailingField};
@@ -191,6 +192,16 @@ impl Stream for BodyAttempt {
 }
 
 impl RouterCore {
+    /// Release 0.3.0 samples files as if IDs were uniform, so they stay random while a node may run it.
+    fn new_blob_id(&self, view: &MembershipView) -> BlobId {
+        let random = self.seams.random.next_u128();
+        if view.has_format(TIMED_BLOBS_FORMAT) {
+            BlobId::timed(self.seams.clock.unix_millis(), random)
+        } else {
+            BlobId(random)
+        }
+    }
+
     pub async fn upload(&self, bucket: &Bucket, key: &ObjectKey, body: Body) -> Result<UploadedBlob, RouteError> {
         metrics::count(&self.metrics.uploads);
         let len = TrailingField(body.len);
@@ -238,7 +249,7 @@ impl RouterCore {
                 continue;
             };
             // Every attempt uses a new id, so whatever an earlier attempt left behind stays unreferenced.
-            let blob = BlobId(self.seams.random.next_u128());
+            let blob = self.new_blob_id(&view);
             let body = Body::streamed(kept.send());
             let unreported = UnreportedBlob { core: self, body: &kept, group, id: Some(blob) };
             let sending = async {

@@ -12,6 +12,7 @@
 //! called by one worker, so only `save` needs a lock, against the last save of a shutdown.
 
 mod compare;
+mod sampler;
 mod save;
 pub mod snapshot;
 pub mod spot_check;

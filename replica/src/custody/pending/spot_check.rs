@@ -10,8 +10,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_wire::id::{BlobId, GroupId};
+use holdfast_wire::seam::Clock;
 use tokio::time::Instant;
 
+use super::sampler::Sampler;
 use super::{PendingError, with_queue};
 use crate::custody::Custody;
 use crate::custody::fetch::BlobQuery;
@@ -24,9 +26,15 @@ const RUN: u64 = 16;
 /// The number of blobs that one [`patrol`] looks up, and the most groups among which it divides them.
 const PATROL_BLOBS: usize = 16;
 const PATROL_RUNS: usize = 4;
-/// 2⁶⁴ divided by the golden ratio. Any number of its successive multiples is spread evenly.
-const GOLDEN_STRIDE: u64 = 0x9e37_79b9_7f4a_7c15;
 const APPLY_TIMEOUT: Duration = Duration::from_millis(100);
+
+/// How far the samples of a running node have come.
+#[derive(Default)]
+pub struct Patrol {
+    /// The number of runs so far.
+    turn: usize,
+    samplers: BTreeMap<GroupId, Sampler>,
+}
 
 /// Divides a sample of about `limit` blobs among `groups`, by their sizes.
 pub fn sample_sizes(groups: &[Arc<RaftGroup>], limit: u64) -> BTreeMap<GroupId, u64> {
@@ -40,23 +48,26 @@ pub(super) async fn run(custody: &Custody, group: &Arc<RaftGroup>, size: u64) ->
     if size == 0 {
         return Ok(());
     }
-    look_up(custody, group, sample(group.index(), size)?).await
+    let blobs = sample(group.index(), size, custody.member.clock().unix_millis())?;
+    look_up(custody, group, blobs).await
 }
 
-/// Looks up the next few blobs of a running node, in the groups whose turn it is. `turn` counts the runs so far.
-pub async fn patrol(custody: &Custody, turn: &mut u64) -> Result<(), PendingError> {
+/// Looks up the next few blobs of a running node, in the groups whose turn it is.
+pub async fn patrol(custody: &Custody, state: &mut Patrol) -> Result<(), PendingError> {
     let mut groups = custody.member.groups();
     groups.retain(|group| group.index().blob_totals().is_some_and(|totals| totals.blobs > 0));
     if groups.is_empty() || custody.repair.limits.spot_check == 0 {
         return Ok(());
     }
 
+    state.samplers.retain(|id, _| groups.binary_search_by_key(id, |group| group.id()).is_ok());
+    let now_ms = custody.member.clock().unix_millis();
     let runs = groups.len().min(PATROL_RUNS);
     for _ in 0..runs {
-        *turn += 1;
-        let group = &groups[(*turn % groups.len() as u64) as usize];
-        let point = (*turn / groups.len() as u64).wrapping_mul(GOLDEN_STRIDE);
-        let blobs = run_after(group.index(), Some(BlobId(u128::from(point) << 64)), PATROL_BLOBS / runs)?;
+        state.turn += 1;
+        let group = &groups[state.turn % groups.len()];
+        let sampler = state.samplers.entry(group.id()).or_default();
+        let blobs = sampler.next_run(PATROL_BLOBS / runs, now_ms, |after, len| ids(group.index(), after, len))?;
         for blob in custody.blobs.absent(group.id(), &blobs).await? {
             suspect(custody, group, blob)?;
         }
@@ -148,28 +159,23 @@ pub async fn judge(custody: &Custody, group: &Arc<RaftGroup>) -> Result<(), Pend
     with_queue(custody, group, |queue| queue.vanished = None)
 }
 
-/// Runs of blobs that are spread evenly over the IDs, and thus over the directories. They shift with the state hash.
-fn sample(index: &Index, size: u64) -> Result<Vec<BlobId>, IndexError> {
+/// Up to `size` blobs, in runs that shift with the state hash.
+fn sample(index: &Index, size: u64, now_ms: u64) -> Result<Vec<BlobId>, IndexError> {
+    if index.blob_totals().is_some_and(|totals| totals.blobs <= size) {
+        return ids(index, None, size as usize);
+    }
+
+    let runs = size.div_ceil(RUN);
+    let mut sampler = Sampler::shifted(index.applied().hash);
     let mut sample = BTreeSet::new();
-    let is_all = index.blob_totals().is_some_and(|totals| totals.blobs <= size);
-    let runs = if is_all { 1 } else { size.div_ceil(RUN) };
-    let (stride, len) = (u64::MAX / runs, size.div_ceil(runs) as usize);
-    let shift = index.applied().hash % stride;
-    for run in 0..runs {
-        let after = (!is_all).then_some(BlobId(u128::from(run * stride + shift) << 64));
-        sample.extend(run_after(index, after, len)?);
+    for _ in 0..runs {
+        sample.extend(sampler.next_run(size.div_ceil(runs) as usize, now_ms, |after, len| ids(index, after, len))?);
     }
     Ok(sample.into_iter().collect())
 }
 
-/// Up to `len` adjacent blobs. After the last blob, the run continues with the first.
-fn run_after(index: &Index, after: Option<BlobId>, len: usize) -> Result<Vec<BlobId>, IndexError> {
-    let mut blobs = index.blobs(after, len)?;
-    if blobs.len() < len && after.is_some() {
-        blobs.extend(index.blobs(None, len - blobs.len())?);
-    }
-    let distinct: BTreeSet<BlobId> = blobs.into_iter().map(|(blob, _)| blob).collect();
-    Ok(distinct.into_iter().collect())
+fn ids(index: &Index, after: Option<BlobId>, len: usize) -> Result<Vec<BlobId>, IndexError> {
+    Ok(index.blobs(after, len)?.into_iter().map(|(blob, _)| blob).collect())
 }
 
 /// Those of `blobs` that repair does not know of.

@@ -37,7 +37,7 @@ pub struct RepairQueueKeeper {
     /// The number of blobs that were compared since `persisted`.
     compared: u64,
     patrolled: Instant,
-    patrol_turn: u64,
+    patrol: spot_check::Patrol,
 }
 
 impl Worker for RepairQueueKeeper {
@@ -57,7 +57,7 @@ impl Worker for RepairQueueKeeper {
         }
         self.expire_verdicts(&groups);
         if self.patrolled.elapsed() >= PATROL_INTERVAL {
-            if let Err(error) = spot_check::patrol(&self.custody, &mut self.patrol_turn).await {
+            if let Err(error) = spot_check::patrol(&self.custody, &mut self.patrol).await {
                 activity.failed(error);
             }
             self.patrolled = Instant::now();
@@ -103,7 +103,7 @@ impl RepairQueueKeeper {
             persisted: now,
             compared: 0,
             patrolled: now,
-            patrol_turn: 0,
+            patrol: spot_check::Patrol::default(),
         }
     }
 
