@@ -94,57 +94,87 @@ impl BlobStore {
 
     async fn delete_directory(&self, group: GroupId) -> Result<(), BlobError> {
         self.0.prepared.lock().remove(&group);
-        loop {
-            self.0.leases.renew();
-            let shared = self.0.clone();
-            let more = self.0.writing.run(move || shared.delete_batch(group)).await;
-            // A failing disk must not hold up its own drain. The next start finds the directory again.
-            if more.as_ref().is_err_and(|error| error.kind() != io::ErrorKind::DirectoryNotEmpty) {
-                self.0.directories.lock().remove(&group);
-            }
-            if !more.map_err(|source| write_error("removing a group's blobs", source))? {
-                break;
-            }
+        let deleted = self.delete_tree(group).await;
+        // A failing disk must not hold up its own drain. The next start finds the directory again.
+        if deleted.as_ref().is_err_and(|error| error.kind() != io::ErrorKind::DirectoryNotEmpty) {
+            self.0.directories.lock().remove(&group);
         }
+        deleted.map_err(|source| write_error("removing a group's blobs", source))?;
+
         // A late upload may have prepared the directory again while it was being deleted.
         self.0.prepared.lock().remove(&group);
         self.0.damaged.lock().retain(|(of, _)| *of != group);
         Ok(())
     }
+
+    /// Lists each directory once. A file that arrives later makes it fail with `DirectoryNotEmpty`.
+    async fn delete_tree(&self, group: GroupId) -> io::Result<()> {
+        let shared = self.0.clone();
+        let names = self.0.writing.run(move || shared.names(&shared.group_dir(group))).await?;
+        let (prefixes, foreign): (Vec<_>, Vec<_>) = names.into_iter().partition(|name| is_prefix(name));
+        let mut deletion = DirectoryDeletion { prefixes, files: None, foreign };
+
+        loop {
+            self.0.leases.renew();
+            let shared = self.0.clone();
+            match self.0.writing.run(move || shared.delete_batch(group, deletion)).await? {
+                Some(rest) => deletion = rest,
+                None => return Ok(()),
+            }
+        }
+    }
+}
+
+/// What is left to delete of a group's directory.
+struct DirectoryDeletion {
+    /// The subdirectories, which are emptied from the last to the first.
+    prefixes: Vec<String>,
+    /// The remaining files of the last subdirectory, once it has been listed.
+    files: Option<Vec<String>>,
+    /// The paths within the directory that the store has not created.
+    foreign: Vec<String>,
 }
 
 impl BlobStoreShared {
-    /// Deletes some of a group's files. Returns whether there may be more.
-    fn delete_batch(&self, group: GroupId) -> io::Result<bool> {
+    /// Deletes some of a group's files, and the directories that this empties. Returns what is left.
+    fn delete_batch(&self, group: GroupId, mut deletion: DirectoryDeletion) -> io::Result<Option<DirectoryDeletion>> {
         let dir = self.group_dir(group);
         let mut removed = 0;
-        let (prefixes, mut foreign): (Vec<_>, Vec<_>) = self.names(&dir)?.into_iter().partition(|name| is_prefix(name));
-        for prefix in prefixes {
+        while let Some(prefix) = deletion.prefixes.last().cloned() {
             let path = dir.join(&prefix);
-            let (own, others): (Vec<_>, Vec<_>) =
-                self.names(&path)?.into_iter().partition(|name| is_stored(&prefix, name));
-            for name in own {
-                if removed == BATCH {
-                    return Ok(true);
+            let mut files = match deletion.files.take() {
+                Some(files) => files,
+                None => {
+                    let (own, others): (Vec<_>, Vec<_>) =
+                        self.names(&path)?.into_iter().partition(|name| is_stored(&prefix, name));
+                    deletion.foreign.extend(others.first().map(|name| format!("{prefix}/{name}")));
+                    own
                 }
+            };
+
+            for name in files.split_off(files.len().saturating_sub(BATCH - removed)) {
                 if let Ok(id) = name.parse() {
                     self.set_aside_if_leased(group, id);
                 }
                 absent_is_fine(self.files.remove_file(&path.join(name)))?;
                 removed += 1;
             }
-            match others.first() {
-                Some(name) => foreign.push(format!("{prefix}/{name}")),
-                None => absent_is_fine(self.files.remove_dir(&path))?,
+            if !files.is_empty() {
+                return Ok(Some(DirectoryDeletion { files: Some(files), ..deletion }));
             }
+
+            if !deletion.foreign.iter().any(|name| name.starts_with(&format!("{prefix}/"))) {
+                absent_is_fine(self.files.remove_dir(&path))?;
+            }
+            deletion.prefixes.pop();
         }
 
-        match foreign.first() {
+        match deletion.foreign.first() {
             Some(name) => tracing::warn!(dir = %dir.display(), name, "kept a directory that has a foreign file"),
             None => absent_is_fine(self.files.remove_dir(&dir))?,
         }
         self.directories.lock().remove(&group);
         self.sync_dir(&self.dir)?;
-        Ok(false)
+        Ok(None)
     }
 }
