@@ -2612,6 +2612,15 @@ spec:
       expr: max by (namespace, job, node) (holdfast_scrub_last_damaged) > 0
       labels:
         severity: critical
+    - alert: HoldfastScrubSlow
+      annotations:
+        runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastscrubslow
+        summary: A Holdfast scrub takes longer than its interval.
+      expr: max by (namespace, job) (holdfast_cluster_problem{kind=~"scrub_slow"})
+        == 1
+      for: 1h
+      labels:
+        severity: info
     - alert: HoldfastDiskFilling
       annotations:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastdiskfilling

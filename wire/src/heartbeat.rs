@@ -10,6 +10,7 @@ use crate::balance::FailureDomain;
 use crate::id::{ClusterId, GroupId, NodeId};
 use crate::placement::ShardMap;
 use crate::pressure::Pressure;
+use crate::scrub::SlowScrub;
 use crate::shared_list::SharedList;
 
 /// A node as the cluster knows it.
@@ -77,7 +78,7 @@ pub struct Load {
     /// `None` if the node has written no blobs lately, or has an older release. Sent in a heartbeat's trailer.
     #[serde(skip)]
     pub blob_writes: Option<WriteLoad>,
-    /// `None` for older releases. Sent at the end of a heartbeat's trailer.
+    /// `None` for older releases. Sent in a heartbeat's trailer.
     #[serde(skip)]
     pub pressure: Option<Pressure>,
 }
@@ -169,6 +170,9 @@ pub struct FileFindings {
     pub scrub_found_damage: bool,
     /// The same for all nodes whose blobs are on one file system. `None` if it is not known.
     pub file_system: Option<u64>,
+    /// Sent at the end of a heartbeat's trailer, so it is `None` for older releases.
+    #[serde(skip)]
+    pub slow_scrub: Option<SlowScrub>,
 }
 
 /// What identifies a node's program and data beyond its version.

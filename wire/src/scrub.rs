@@ -85,5 +85,14 @@ impl ScrubReport {
     }
 }
 
+/// A node's finding that a scrub takes longer than the interval between two scrubs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SlowScrub {
+    /// The time for all of its blobs, at the rate that it has measured.
+    pub needed_ms: u64,
+    /// Its setting `scrub-hours`.
+    pub interval_ms: u64,
+}
+
 /// The maximum number of lost or unreadable objects that a node names for each shard.
 pub const NAMED_PER_SHARD: usize = 100;

@@ -39,6 +39,7 @@ mod offline;
 mod pair;
 pub mod peer;
 mod pins;
+mod position;
 mod progress;
 mod queue;
 pub mod reader;

@@ -16,6 +16,7 @@ use holdfast_wire::heartbeat::{
 };
 use holdfast_wire::pressure::{DiskBacklog, Pressure};
 use holdfast_wire::request::TrailingField;
+use holdfast_wire::scrub::SlowScrub;
 use holdfast_wire::seam::{Clock, split_disk};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -53,6 +54,7 @@ pub struct Reporter {
     pub repair: Arc<Repair>,
     pub verifications: Arc<Verifications>,
     pub scrub_found_damage: Box<dyn Fn() -> bool + Send + Sync>,
+    pub slow_scrub: Box<dyn Fn() -> Option<SlowScrub> + Send + Sync>,
     pub unreduced: Arc<UnreducedCopies>,
     pub coding: Arc<CodingState>,
     pub format: Arc<Format>,
@@ -175,6 +177,7 @@ impl Reporter {
                 damage: self.verifications.failure(),
                 scrub_found_damage: (self.scrub_found_damage)(),
                 file_system: self.file_system,
+                slow_scrub: (self.slow_scrub)(),
             },
             unreadable: unreadable.into_iter().flatten().collect(),
             build: Some(NodeBuild { commit: self.settings.commit.clone(), format: self.format.version() }),

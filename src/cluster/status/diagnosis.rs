@@ -123,6 +123,7 @@ impl ClusterStatus {
         }
         self.diagnose_vanished(node);
         self.diagnose_damage(node);
+        self.diagnose_slow_scrub(node);
         if node.draining
             && let Some(progress) = drain::progress(self, &node.id.to_string())
         {

@@ -59,6 +59,7 @@ pub fn nodes(view: &ClusterView) -> Vec<NodeView> {
                 kept_shards: said.iter().flat_map(|said| &said.files.kept).map(|shard| shard.0).collect(),
                 damage: said.and_then(|said| said.files.damage.clone()),
                 scrub_found_damage: said.is_some_and(|said| said.files.scrub_found_damage),
+                slow_scrub: said.and_then(|said| said.files.slow_scrub).map(Into::into),
                 file_system: said.and_then(|said| said.files.file_system).map(|id| format!("{id:016x}")),
                 clock_ahead_ms: None,
                 slow: pressure.and_then(|pressure| pressure.slow).map(Into::into),

@@ -24,6 +24,7 @@ mod problem;
 pub mod rebuild;
 pub mod replication;
 mod scale_down;
+pub mod scrub;
 pub mod site;
 pub mod space;
 pub mod storage;
@@ -53,6 +54,7 @@ use pressure::{NodeResource, NodeWaits, OverloadView};
 pub use problem::ProblemKind;
 use rebuild::RebuildView;
 use replication::ReplicationStatus;
+use scrub::SlowScrubView;
 use site::SiteView;
 use space::UsableSpace;
 use storage::StorageStatus;
@@ -204,6 +206,9 @@ pub struct NodeView {
     /// Whether its running or its last scrub has found damage to its log or index.
     #[serde(default)]
     pub scrub_found_damage: bool,
+    /// Present if it has measured that a scrub takes longer than the interval between two scrubs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub slow_scrub: Option<SlowScrubView>,
     /// The same for nodes whose blobs are on one file system. Absent if the node has not reported it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file_system: Option<String>,

@@ -109,6 +109,7 @@ kinds! {
 
     ExpiryPausing: Notice, "expiry_pausing";
     HistoryGrowing: Notice, "history_growing";
+    ScrubSlow: Notice, "scrub_slow";
     TargetSettings: Notice, "target_settings";
 }
 

@@ -4,6 +4,7 @@
 //! length u32 LE | heartbeat | full | layout unchanged | custody | applied hashes | durable marks | may bootstrap
 //!               | quiescent groups | takes fragments | unreadable blobs | build | index disk
 //!               | takes unhashed | file findings | cluster format | blob writes | failure domain | pressure
+//!               | slow scrub
 //! ```
 //! All but the length is postcard. Older releases end a record after the heartbeat or after `layout unchanged`, and
 //! ignore what follows.
@@ -29,7 +30,7 @@ use serde::{Deserialize, Serialize};
 use super::encode;
 use super::heartbeat_changes::Baseline;
 use crate::awake;
-use crate::heartbeat::{AppliedHash, DurableMark, Heartbeat, Layout, Load};
+use crate::heartbeat::{AppliedHash, DurableMark, FileFindings, Heartbeat, Layout, Load};
 use crate::service::Body;
 use crate::shared_list::SharedList;
 use crate::trailing::OmittedField;
@@ -94,7 +95,8 @@ pub fn serve_heartbeats(head: &[u8], heartbeats: BoxStream<'static, Heartbeat>) 
             heartbeat.cluster_format,
             heartbeat.load.blob_writes,
             &heartbeat.domain,
-            OmittedField(heartbeat.load.pressure),
+            heartbeat.load.pressure,
+            OmittedField(heartbeat.files.slow_scrub),
         ));
         Ok([&((changes.len() + record.len()) as u32).to_le_bytes()[..], &changes, &record].concat().into())
     });
@@ -163,7 +165,8 @@ fn read_heartbeat(record: &[u8], before: Option<Arc<Layout>>) -> Option<Heartbea
     let (cluster_format, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
     let (blob_writes, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
     let (domain, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
-    let pressure = postcard::from_bytes(rest).unwrap_or_default();
+    let (pressure, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
+    let slow_scrub = postcard::from_bytes(rest).unwrap_or_default();
     let layout = if layout_unchanged { before? } else { heartbeat.layout };
     Some(Heartbeat {
         full,
@@ -176,7 +179,7 @@ fn read_heartbeat(record: &[u8], before: Option<Arc<Layout>>) -> Option<Heartbea
         unreadable,
         build,
         takes_unhashed,
-        files,
+        files: FileFindings { slow_scrub, ..files },
         cluster_format,
         domain,
         load: Load { index_disk, blob_writes, pressure, ..heartbeat.load },
@@ -189,9 +192,11 @@ fn read_heartbeat(record: &[u8], before: Option<Arc<Layout>>) -> Option<Heartbea
 mod tests {
     use super::*;
     use crate::balance::FailureDomain;
-    use crate::heartbeat::{FileFindings, IndexDisk, NodeBuild, NodeInfo, UnreadableBlobs, WriteLoad};
+    use crate::heartbeat::{IndexDisk, NodeBuild, NodeInfo, UnreadableBlobs, WriteLoad};
     use crate::id::{ClusterId, Epoch, GroupId, NodeId};
     use crate::placement::{GroupPlacement, HashRange, ShardMap};
+    use crate::pressure::Pressure;
+    use crate::scrub::SlowScrub;
 
     fn heartbeat(version: u64, shards: u32) -> Heartbeat {
         let place = |(id, range)| GroupPlacement {
@@ -283,22 +288,22 @@ mod tests {
         };
         let record = records(&[], std::slice::from_ref(&new)).await.remove(0);
         let before_fragments = Heartbeat { takes_fragments: false, ..new.clone() };
-        assert_eq!(read_heartbeat(&record[4..record.len() - 13], None), Some(before_fragments));
-        assert_eq!(read_heartbeat(&record[4..record.len() - 12], None).as_ref(), Some(&new));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 14], None), Some(before_fragments));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 13], None).as_ref(), Some(&new));
         let blobs = UnreadableBlobs { group: GroupId(1), lost: 1, unreachable: 2, obtainable_to: 0, reachable_to: 7 };
         let new = Heartbeat { unreadable: vec![blobs], ..new };
         let record = records(&[], std::slice::from_ref(&new)).await.remove(0);
-        assert_eq!(read_heartbeat(&record[4..record.len() - 11], None).as_ref(), Some(&new));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 12], None).as_ref(), Some(&new));
         let new = Heartbeat { build: Some(NodeBuild { commit: Some("7538f97c".into()), format: 3 }), ..new };
         let record = records(&[], std::slice::from_ref(&new)).await.remove(0);
-        assert_eq!(read_heartbeat(&record[4..record.len() - 10], None).as_ref(), Some(&new));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 11], None).as_ref(), Some(&new));
         let new = Heartbeat { load: Load { index_disk: Some(IndexDisk { free: 1, total: 2 }), ..new.load }, ..new };
         let record = records(&[], std::slice::from_ref(&new)).await.remove(0);
         assert_eq!(read_heartbeat(&record[4..], None).as_ref(), Some(&new));
         let newest = Heartbeat { takes_unhashed: true, ..new.clone() };
         let record = records(&[], std::slice::from_ref(&newest)).await.remove(0);
-        assert_eq!(read_heartbeat(&record[4..record.len() - 9], None), Some(new));
-        assert_eq!(read_heartbeat(&record[4..record.len() - 8], None).as_ref(), Some(&newest));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 10], None), Some(new));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 9], None).as_ref(), Some(&newest));
         let newest = Heartbeat {
             files: FileFindings {
                 doubted: vec![(GroupId(1), 5)],
@@ -306,27 +311,41 @@ mod tests {
                 damage: Some("its log is damaged".into()),
                 scrub_found_damage: true,
                 file_system: Some(7),
+                slow_scrub: None,
             },
             ..newest
         };
         let finalized = Heartbeat { cluster_format: Some(5), ..newest.clone() };
         let record = records(&[], std::slice::from_ref(&finalized)).await.remove(0);
-        assert_eq!(read_heartbeat(&record[4..record.len() - 4], None), Some(newest));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 5], None), Some(newest));
         assert_eq!(read_heartbeat(&record[4..], None).as_ref(), Some(&finalized));
         let blob_writes = Some(WriteLoad { busy_ms: 1, bytes_per_second: 2 });
         let writing = Heartbeat { load: Load { blob_writes, ..finalized.load }, ..finalized.clone() };
         let record = records(&[], std::slice::from_ref(&writing)).await.remove(0);
-        assert_eq!(read_heartbeat(&record[4..record.len() - 4], None), Some(finalized));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 5], None), Some(finalized));
         assert_eq!(read_heartbeat(&record[4..], None).as_ref(), Some(&writing));
         let domain = Some(FailureDomain { zone: "z".into(), machine: "m".into() });
         let located = Heartbeat { domain, ..writing.clone() };
         let record = records(&[], std::slice::from_ref(&located)).await.remove(0);
-        assert_eq!(read_heartbeat(&record[4..record.len() - 5], None), Some(writing));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 6], None), Some(writing));
         assert_eq!(read_heartbeat(&record[4..], None), Some(located));
 
         let (_, trailer): (Heartbeat, HeartbeatTrailer) = postcard::from_bytes(&record[4..]).unwrap();
         assert!(trailer.full && !trailer.layout_unchanged);
         assert_eq!(read_heartbeat(&encode(&(&old, trailer)), None), Some(old));
+    }
+
+    #[tokio::test]
+    async fn a_slow_scrub_only_appends_to_the_record() {
+        for pressure in [None, Some(Pressure::default())] {
+            let usual = Heartbeat { load: Load { pressure, ..Load::default() }, ..heartbeat(1, 4) };
+            let mut slow = usual.clone();
+            slow.files.slow_scrub = Some(SlowScrub { needed_ms: 2, interval_ms: 1 });
+
+            let sent = records(&[], &[usual, slow.clone()]).await;
+            assert!(sent[1][4..].starts_with(&sent[0][4..]));
+            assert_eq!(read_heartbeat(&sent[1][4..], None), Some(slow));
+        }
     }
 
     #[tokio::test]

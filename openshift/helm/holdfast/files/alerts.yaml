@@ -155,6 +155,13 @@ groups:
         annotations:
           summary: 'The last scrub of node {{ $labels.node }} found damaged log or index files.'
           runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastdamaged
+      - alert: HoldfastScrubSlow
+        expr: max by (namespace, job) (holdfast_cluster_problem{kind=~"scrub_slow"}) == 1
+        for: 1h
+        labels: { severity: info }
+        annotations:
+          summary: A Holdfast scrub takes longer than its interval.
+          runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastscrubslow
       - alert: HoldfastDiskFilling
         expr: min by (namespace, job, node) (holdfast_node_disk_free_bytes / holdfast_node_disk_size_bytes) < 0.15 or min by (namespace, job, node) (holdfast_node_index_disk_free_bytes / holdfast_node_index_disk_size_bytes) < 0.15
         for: 10m

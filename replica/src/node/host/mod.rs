@@ -104,6 +104,7 @@ impl Host {
         let coordinator = Arc::new(Coordinator::new(member.clone(), format.clone()));
         let scrub = Arc::new(Scrub::new(seams.clock.clone()));
         let reported_scrub = scrub.clone();
+        let measured_scrub = scrub.clone();
         let reporter = Arc::new(Reporter {
             member: member.clone(),
             health: health.clone(),
@@ -113,6 +114,7 @@ impl Host {
             repair: custody.repair.clone(),
             verifications: custody.verifications.clone(),
             scrub_found_damage: Box::new(move || reported_scrub.has_found_damage()),
+            slow_scrub: Box::new(move || measured_scrub.overrun()),
             unreduced: custody.unreduced.clone(),
             coding: erasure.coding.clone(),
             format: format.clone(),

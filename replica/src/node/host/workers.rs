@@ -119,6 +119,7 @@ impl Host {
             engine: hosted.engine.clone(),
             lane: self.lane.clone(),
             files: self.files.clone(),
+            format: handler.reporter.format.clone(),
             path: config.data.join("scrub"),
             every: config.scrub_every,
             bytes_per_second: config.scrub_bytes_per_second,

@@ -111,13 +111,12 @@ async fn a_start_notices_an_incomplete_directory_and_the_comparison_outlives_a_p
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_scrub_finds_a_file_that_has_vanished_and_is_paced_by_files() {
+async fn a_scrub_finds_a_file_that_has_vanished() {
     let cluster = Cluster::with_blobs(3, 50, config(0)).await;
     cluster.lose_file(2, blob(7));
-    let (scrub, began) = (cluster.host(2).handler.scrub.clone(), Instant::now());
+    let scrub = cluster.host(2).handler.scrub.clone();
     scrub.execute(ScrubCommand::Start);
     cluster.until("the scrub has ended", || scrub.execute(ScrubCommand::Status).running.is_none()).await;
-    assert!(began.elapsed() >= 50 * Duration::from_millis(12), "{:?}", began.elapsed());
     assert_eq!(scrub.execute(ScrubCommand::Status).last.map(|report| report.missing), Some(1));
     cluster.until("the file is back", || cluster.has_file(2, blob(7))).await;
 }

@@ -66,15 +66,55 @@ async fn it_reads_no_faster_than_it_may() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn it_reads_the_files_of_all_shards_in_the_order_of_the_disk() {
+    // The IDs are random, and a simulated disk places files in the order of their creation.
+    let cluster = Cluster::start(1, NodeConfig { scrub_bytes_per_second: 2000, ..NodeConfig::default() }).await;
+    let bucket = cluster.create_bucket("photos").await.id;
+    let mut totals = vec![0_u64];
+    for number in 0..12 {
+        let len: usize = 1000 + (1 << number);
+        cluster.put_blob(bucket, &format!("a{number}/k"), Bytes::from(vec![7; len])).await;
+        totals.push(totals[number] + len as u64);
+    }
+    let host = cluster.host(0);
+    let with_blobs = host.groups().iter().filter(|group| !group.index().blobs(None, 1).unwrap().is_empty()).count();
+    assert!(with_blobs > 1);
+    cluster.until("the directory has its format", || host.reporter().format.version() >= 6).await;
+
+    // Each file is followed by a pause of at least half a second, and no two sets of files have the same total.
+    let mut seen = Vec::new();
+    order(&cluster, ScrubCommand::Start);
+    while let Some(report) = order(&cluster, ScrubCommand::Status).running {
+        seen.push(report.bytes);
+        sleep(Duration::from_millis(100)).await;
+    }
+    seen.dedup();
+    assert_eq!(seen, totals);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_reports_a_scrub_that_takes_longer_than_its_interval() {
+    let config =
+        NodeConfig { scrub_bytes_per_second: 1000, scrub_every: Duration::from_secs(140), ..NodeConfig::default() };
+    let cluster = holding(10, 30_000, config).await;
+    let slow_scrub = || cluster.host(0).reporter().heartbeat().files.slow_scrub;
+    assert_eq!(slow_scrub(), None);
+
+    order(&cluster, ScrubCommand::Start);
+    wait(&cluster, "it has measured its rate", Duration::from_secs(70), || slow_scrub().is_some()).await;
+    let needed_ms = slow_scrub().unwrap().needed_ms;
+    assert!((300_000..310_000).contains(&needed_ms), "{needed_ms}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn after_a_restart_it_goes_on_where_it_was() {
     const BLOBS: u32 = 260;
-    let mut cluster =
-        holding(BLOBS, 1000, NodeConfig { scrub_bytes_per_second: 10_000, ..NodeConfig::default() }).await;
+    let mut cluster = holding(BLOBS, 1000, NodeConfig { scrub_bytes_per_second: 3_400, ..NodeConfig::default() }).await;
     order(&cluster, ScrubCommand::Start);
-    // Its place is kept after every 200.
+    // The checkpoint is saved after each window, which has the 204 blobs of one minute.
     let running = || order(&cluster, ScrubCommand::Status).running;
     let far = || running().is_some_and(|report| (210..250).contains(&report.blobs));
-    wait(&cluster, "it has come far", Duration::from_secs(60), far).await;
+    wait(&cluster, "it has come far", Duration::from_secs(90), far).await;
     cluster.stop_node(0).await;
     cluster.start_node(0).await;
     cluster.wait_ready().await;

@@ -6,36 +6,34 @@
 //! A scrub runs on a schedule or on request, at a limited [`pace`]. It resumes from its checkpoint after a restart.
 //! [`handover`] makes the same checks of one group before another node gives up its data.
 
+mod blobs;
 mod checkpoint;
 pub mod handover;
+mod merge;
 mod pace;
 mod stored;
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_cluster::worker::{Activity, Next, Throttle, Worker};
 use holdfast_wire::id::{BlobId, GroupId};
-use holdfast_wire::scrub::{ScrubCommand, ScrubReport, ScrubState};
+use holdfast_wire::scrub::{ScrubCommand, ScrubReport, ScrubState, SlowScrub};
 use holdfast_wire::seam::Clock;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::yield_now;
-use tokio::time::Instant;
 
-use self::checkpoint::ScrubCheckpoint;
-use crate::blob::{BlobForm, WorkClass};
+use self::blobs::UnreadableIndex;
+use self::checkpoint::{ScrubCheckpoint, ScrubCursor};
 use crate::custody::Custody;
-use crate::custody::intact::{self, FileVerdict};
 use crate::file::{self, Files, Lane};
+use crate::format::Format;
 use crate::group::RaftGroup;
 use crate::index::engine::Engine;
 
-/// The checkpoint is saved after this many blobs.
-const SAVE_INTERVAL: u64 = 200;
-/// Large blobs do not delay it for longer than this.
-const SAVE_TIME: Duration = Duration::from_secs(60);
 /// The number of blobs that are read from the index at once.
 const PAGE: usize = 200;
 /// The interval between checks whether a scrub is due.
@@ -46,11 +44,12 @@ pub struct Scrub {
     clock: Arc<dyn Clock>,
     checkpoint: Mutex<ScrubCheckpoint>,
     requested: Notify,
+    overrun: Mutex<Option<SlowScrub>>,
 }
 
 impl Scrub {
     pub fn new(clock: Arc<dyn Clock>) -> Self {
-        Self { clock, checkpoint: Mutex::default(), requested: Notify::new() }
+        Self { clock, checkpoint: Mutex::default(), requested: Notify::new(), overrun: Mutex::default() }
     }
 
     /// Executes a command, and returns the resulting state.
@@ -58,7 +57,7 @@ impl Scrub {
         let mut checkpoint = self.checkpoint.lock();
         if command == ScrubCommand::Start && checkpoint.running.is_none() {
             checkpoint.running = Some(ScrubReport { started_ms: self.clock.unix_millis(), ..ScrubReport::default() });
-            checkpoint.at = None;
+            checkpoint.cursor = ScrubCursor::default();
             self.requested.notify_one();
         }
         ScrubState::new(checkpoint.running, checkpoint.last)
@@ -68,6 +67,11 @@ impl Scrub {
     pub fn has_found_damage(&self) -> bool {
         let checkpoint = self.checkpoint.lock();
         checkpoint.running.iter().chain(&checkpoint.last).any(|report| report.log_damaged + report.index_damaged > 0)
+    }
+
+    /// Set if a scrub takes longer than its interval, at the rate that this process has measured last.
+    pub fn overrun(&self) -> Option<SlowScrub> {
+        *self.overrun.lock()
     }
 
     fn is_due(&self, every: Duration) -> bool {
@@ -83,13 +87,12 @@ impl Scrub {
         }
     }
 
-    /// Records the result for the blob `at`, and returns the report so far.
-    fn count(&self, at: (GroupId, BlobId), change: impl FnOnce(&mut ScrubReport)) -> ScrubReport {
+    /// Records that the blobs of a window have been verified.
+    fn advance(&self, window: &[(GroupId, BlobId)], is_merged: bool) {
         let mut checkpoint = self.checkpoint.lock();
-        checkpoint.at = Some(at);
-        let Some(running) = &mut checkpoint.running else { return ScrubReport::default() };
-        change(running);
-        *running
+        for &(group, blob) in window {
+            checkpoint.cursor.advance(group, blob, is_merged);
+        }
     }
 }
 
@@ -101,6 +104,7 @@ pub struct ScrubWorker {
     /// Runs the blocking reads of the log and the index.
     pub lane: Lane,
     pub files: Arc<dyn Files>,
+    pub format: Arc<Format>,
     /// The checkpoint file.
     pub path: PathBuf,
     /// The time from the end of one scrub to the start of the next.
@@ -146,8 +150,8 @@ impl ScrubWorker {
     }
 
     fn save(&self, activity: &Activity) {
-        let checkpoint = *self.scrub.checkpoint.lock();
-        if let Err(error) = file::replace(&*self.files, &self.path, &checkpoint.encode()) {
+        let bytes = self.scrub.checkpoint.lock().encode();
+        if let Err(error) = file::replace(&*self.files, &self.path, &bytes) {
             tracing::warn!(%error, "failed to save the scrub checkpoint; a restart would resume from an earlier one");
             activity.failed(format_args!("failed to save the checkpoint: {error}"));
         }
@@ -164,10 +168,10 @@ impl ScrubWorker {
     }
 
     async fn scrub_all(&self, activity: &Activity) {
-        let resume_at = self.scrub.checkpoint.lock().at;
-        tracing::info!(resumed = resume_at.is_some(), "started a scrub");
+        let resumed = self.scrub.checkpoint.lock().cursor.has_moved();
+        tracing::info!(resumed, "started a scrub");
         let groups = self.custody.member.groups();
-        if resume_at.is_none() {
+        if !resumed {
             let mut total = 0;
             for group in &groups {
                 total += referenced_bytes(group).await;
@@ -176,33 +180,22 @@ impl ScrubWorker {
             self.scrub.note(|report| report.total_bytes = total);
             self.save(activity);
         }
-        let mut index_is_damaged = None;
-        // A shard that is split off meanwhile has a higher ID than its parent, and gets its turn too.
-        let following = |done: &Arc<RaftGroup>| self.custody.member.groups().into_iter().find(|it| it.id() > done.id());
-        let mut current = None;
-        while let Some(next) = current.as_ref().map_or_else(|| groups.first().cloned(), following) {
-            let group = &*current.insert(next);
-            let after = match resume_at {
-                Some((of, _)) if group.id() < of => continue,
-                Some((of, blob)) if group.id() == of => Some(blob),
-                _ => None,
-            };
-            if let Err(error) = self.scrub_blobs(group, after, activity).await {
-                tracing::warn!(group = %group.id(), error, "failed to read a group's index during a scrub");
-                activity.failed_in(group.id(), error);
-                // The scrub must not end as if all were well. Unless it has damage to report, it resumes here later.
-                if index_is_damaged.is_none() {
-                    index_is_damaged = Some(self.scrub_index(activity).await);
-                }
-                if index_is_damaged == Some(false) {
-                    return self.scrub.note(|report| report.index_files = 0);
-                }
+
+        let mut unreadable = BTreeSet::new();
+        while let Err(UnreadableIndex { group, error }) = self.scrub_blobs(&unreadable, activity).await {
+            tracing::warn!(%group, %error, "failed to read a group's index during a scrub");
+            activity.failed_in(group, error);
+            // The scrub must not end as if all were well. Unless it has damage to report, it resumes here later.
+            if unreadable.is_empty() && !self.scrub_index(activity).await {
+                return self.scrub.note(|report| report.index_files = 0);
             }
+            unreadable.insert(group);
         }
         self.scrub_log(&groups, activity).await;
-        if index_is_damaged.is_none() {
+        if unreadable.is_empty() {
             self.scrub_index(activity).await;
         }
+
         let report = {
             let mut checkpoint = self.scrub.checkpoint.lock();
             let (finished_ms, repaired) =
@@ -213,7 +206,8 @@ impl ScrubWorker {
                 repaired,
                 ..report
             });
-            (checkpoint.last, checkpoint.at) = (report, None);
+            checkpoint.last = report;
+            checkpoint.cursor = ScrubCursor::default();
             report
         };
         self.save(activity);
@@ -223,52 +217,6 @@ impl ScrubWorker {
     /// The number of blobs that were repaired or fetched since the node started.
     fn repaired(&self) -> u64 {
         self.custody.blobs.stats().repaired + self.custody.repair.fetched()
-    }
-
-    async fn scrub_blobs(
-        &self,
-        group: &RaftGroup,
-        mut after: Option<BlobId>,
-        activity: &Activity,
-    ) -> Result<(), String> {
-        let mut saved = Instant::now();
-        loop {
-            let page = group.index().reader().blob_rows(after, PAGE).map_err(|error| error.to_string())?;
-            let Some((last, _)) = page.last() else { return Ok(()) };
-            after = Some(*last);
-            for (blob, row) in page {
-                let began = Instant::now();
-                let check = WorkClass::Maintenance.scope(intact::check(&self.custody, group, blob, row));
-                let verdict = check.await.map_err(|error| error.to_string())?;
-                let unreduced = &self.custody.unreduced;
-                if verdict == FileVerdict::Intact(BlobForm::Copy) && row.k.is_coded() && !unreduced.is_full(group.id())
-                {
-                    unreduced.add(group.id(), blob, row.len);
-                }
-
-                let read = match verdict {
-                    FileVerdict::Intact(BlobForm::Fragment(kind)) => row.len / u64::from(kind.k.0),
-                    FileVerdict::Intact(BlobForm::Copy) | FileVerdict::Corrupt => row.len,
-                    FileVerdict::Missing => 0,
-                };
-                let report = self.scrub.count((group.id(), blob), |report| match verdict {
-                    FileVerdict::Intact(_) => {
-                        report.blobs += 1;
-                        report.bytes += row.len;
-                    }
-                    FileVerdict::Missing => report.missing += 1,
-                    FileVerdict::Corrupt => report.corrupt += 1,
-                });
-                if (report.blobs + report.missing + report.corrupt).is_multiple_of(SAVE_INTERVAL)
-                    || saved.elapsed() >= SAVE_TIME
-                {
-                    self.save(activity);
-                    saved = Instant::now();
-                }
-                activity.progress(format!("verified {} of {} MiB", report.bytes >> 20, report.total_bytes >> 20));
-                self.bandwidth().pause_after(began, pace::charged_bytes(read, self.bytes_per_second)).await;
-            }
-        }
     }
 }
 
