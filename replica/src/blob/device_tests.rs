@@ -40,7 +40,9 @@ async fn with_hidden_damage(len: usize, is_coded: bool, from_end: usize) -> Blob
 
 #[tokio::test(start_paused = true)]
 async fn verification_finds_damage_below_the_cache_in_footers_and_last_blocks() {
-    for (len, from_end) in [(100_003, 1), (100_003, 58), (100_003, 999), (362_147, 999)] {
+    for (len, from_end) in
+        [(100_003, 1), (100_003, 58), (100_003, 999), (362_147, 999), (5_000_003, 1), (5_000_003, 9999)]
+    {
         for is_coded in [false, true] {
             let store = with_hidden_damage(len, is_coded, from_end).await;
             assert!(store.verify(GROUP, BLOB).await.is_err(), "{len} bytes, {from_end}, coded: {is_coded}");
@@ -51,6 +53,20 @@ async fn verification_finds_damage_below_the_cache_in_footers_and_last_blocks() 
         let copy = store.open_blob(GROUP, BLOB).await.unwrap().unwrap();
         assert!(copy.verify_for_coding().await.is_err(), "{len} bytes, {from_end}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_small_file_is_verified_with_one_read() {
+    let disk = SimulatedFiles::new(1);
+    let store = open(&disk).await;
+    let mut writer = store.create(GROUP, BLOB).unwrap();
+    writer.write(bytes(600_000, 1)).await.unwrap();
+    writer.finish().await.unwrap();
+
+    disk.trace_reads();
+    assert_eq!(store.verify(GROUP, BLOB).await.unwrap(), Some(600_000));
+    let whole = 0..disk.len_of(&store.0.path(GROUP, BLOB)).unwrap();
+    assert_eq!(disk.traced_reads(), [whole]);
 }
 
 #[tokio::test]

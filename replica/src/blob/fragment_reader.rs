@@ -64,12 +64,7 @@ impl FragmentReader {
     /// No clone may read at the same time.
     pub async fn verify(&self) -> Result<(), BlobError> {
         self.0.verify_on_device().await?;
-
-        let differs = |stripe: &u64| self.footer().agrees_with_original(*stripe) == Some(false);
-        match (0..self.footer().stripes()).find(differs) {
-            Some(stripe) => Err(self.0.corrupt(Damage::Block(stripe))),
-            None => Ok(()),
-        }
+        check_original(self.footer()).map_err(|damage| self.0.corrupt(damage))
     }
 
     fn chunks(&self, stripes: Range<u64>) -> BoxStream<'static, Result<Bytes, BlobError>> {
@@ -112,4 +107,10 @@ impl StripeCursor {
         }
         Ok(Some(self.chunk.split_to(len)))
     }
+}
+
+/// Compares the checksums of a data seat's blocks with those of the upload.
+pub(super) fn check_original(footer: &FragmentFooter) -> Result<(), Damage> {
+    let differs = |stripe: &u64| footer.agrees_with_original(*stripe) == Some(false);
+    (0..footer.stripes()).find(differs).map_or(Ok(()), |stripe| Err(Damage::Block(stripe)))
 }

@@ -49,6 +49,7 @@ pub mod stats;
 pub mod store;
 mod stored;
 pub mod verbatim;
+mod verify;
 pub mod writer;
 
 #[cfg(test)]

@@ -136,16 +136,4 @@ impl BlobStore {
         let unsynced = || self.has_failed() && self.0.unsynced.lock().contains(&(group, id));
         (claimed || unsynced()) && !PlantedBug::ClaimIgnored.is_planted()
     }
-
-    /// Verifies every block of a copy or fragment; `None` if this node has neither.
-    pub async fn verify_stored(&self, group: GroupId, id: BlobId) -> Result<Option<HeldBlob>, BlobError> {
-        let Some(stored) = self.open_stored(group, id).await? else { return Ok(None) };
-        stored.verify().await?;
-        Ok(Some(stored.held()))
-    }
-
-    /// As [`verify_stored`](Self::verify_stored), returning only the blob's length.
-    pub async fn verify(&self, group: GroupId, id: BlobId) -> Result<Option<u64>, BlobError> {
-        Ok(self.verify_stored(group, id).await?.map(|held| held.len))
-    }
 }

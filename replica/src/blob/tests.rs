@@ -359,6 +359,19 @@ async fn listings_are_paged_in_order_and_per_group() {
 }
 
 #[tokio::test]
+async fn a_group_is_deleted_although_one_directory_takes_several_batches() {
+    let rig = Rig::new().await;
+    rig.put(A, &bytes(1, 1)).await;
+    rig.put(B, &bytes(1, 1)).await;
+    for number in 1..=250 {
+        std::fs::write(rig.file(BlobId(B.0 + number)), "content").unwrap();
+    }
+
+    rig.store.delete(super::DeletionProof::directory(GROUP)).await.unwrap();
+    assert!(rig.all_files().is_empty() && rig.store.directories().is_empty());
+}
+
+#[tokio::test]
 async fn foreign_files_outlast_a_start_and_the_deletion_of_a_group() {
     let rig = Rig::new().await;
     rig.put(A, &bytes(1001, 1)).await;

@@ -69,7 +69,7 @@ pub async fn check(
         }
     };
 
-    if form != BlobForm::Copy && is_misfit(custody, group, blob).await? {
+    if form != BlobForm::Copy && is_misfit(custody, group, blob, form).await? {
         tracing::error!(group = %id, %blob, "a fragment has the wrong code or seat; repairing it");
         custody.repair.want(id, blob);
         return Ok(FileVerdict::Corrupt);
@@ -81,7 +81,7 @@ pub async fn check(
 ///
 /// Files follow `Code` and `Seat` entries with a delay, during which repair has the blob in its queue. So the row is
 /// read first, then the queue, then the file, and the result counts only if no such entry was applied in between.
-async fn is_misfit(custody: &Custody, group: &RaftGroup, blob: BlobId) -> Result<bool, IndexError> {
+async fn is_misfit(custody: &Custody, group: &RaftGroup, blob: BlobId, verified: BlobForm) -> Result<bool, IndexError> {
     let wanted = || {
         let reader = group.index().reader();
         let row = reader.blob_row(blob)?.filter(|row| row.references > 0);
@@ -90,6 +90,10 @@ async fn is_misfit(custody: &Custody, group: &RaftGroup, blob: BlobId) -> Result
         Ok::<_, IndexError>(row.map(|row| (row.k, seat, coding.changed)))
     };
     let Some(before @ (k, seat, _)) = wanted()? else { return Ok(false) };
+    // Reading the footer again would cost a seek.
+    if verified.fits(k, seat) {
+        return Ok(false);
+    }
     if custody.repair.is_loading(group.id()) || spot_check::is_queued(custody, group, blob)? {
         return Ok(false);
     }

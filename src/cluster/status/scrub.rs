@@ -1,12 +1,12 @@
 //! The nodes whose scrubs take longer than their interval. That leaves the health as it is, because it can last for as
 //! long as the disks do, and upgrades and drains wait for a healthy cluster.
 
-use holdfast_text::timestamp::format_duration;
 use holdfast_wire::scrub::SlowScrub;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{ClusterStatus, NodeView, ProblemKind};
+use crate::text::timestamp::format_duration;
 
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
@@ -38,8 +38,8 @@ impl ClusterStatus {
         );
         self.problem(ProblemKind::ScrubSlow, problem);
         self.todo(
-            "raise `scrub-bytes` if the disks have time to spare, or else raise `scrub-hours` or add disks; a slow scrub \
-             finds bit rot later",
+            "raise `scrub-bytes` if the disks have time to spare, or else raise `scrub-hours` or add disks; a slow \
+             scrub finds bit rot later",
         );
     }
 }

@@ -1,4 +1,4 @@
-//! Holds a scrub to its bandwidth, and measures how long it takes. The disk's queue limits its share of the disk's time.
+//! Holds a scrub to its bandwidth, and measures its rate. The disk's queue limits its share of the disk's time.
 
 use std::time::Duration;
 
@@ -34,7 +34,7 @@ impl Pace {
     }
 }
 
-/// What a scrub has done without an interruption. It uses monotonic time, and so excludes the time that a node was down.
+/// What a scrub has done without an interruption. It excludes the time that a node was down.
 #[derive(Clone, Copy)]
 pub(super) struct MeasuredRate {
     pub elapsed: Duration,
