@@ -42,6 +42,9 @@ mod pins;
 mod position;
 mod progress;
 mod queue;
+mod read_ahead;
+#[cfg(test)]
+mod read_ahead_tests;
 pub mod reader;
 mod set_aside;
 mod staged;
@@ -68,6 +71,7 @@ pub use pair::DiskPair;
 pub use pins::DeletionGuard;
 pub use progress::BlobProgress;
 pub use queue::WorkClass;
+pub use read_ahead::ExpectedBytes;
 pub use reader::BlobReader;
 pub use stats::BlobStats;
 pub use store::{BlobOptions, BlobStore, ListedBlob};
