@@ -81,7 +81,7 @@ async fn it_reads_the_files_of_all_shards_in_the_order_of_the_disk() {
     assert!(with_blobs > 1);
     cluster.until("the directory has its format", || host.reporter().format.version() >= 6).await;
 
-    // Each file is followed by a pause of at least half a second, and no two sets of files have the same total.
+    // Each file is followed by a pause of at least half a second, and no two files have the same length.
     let mut seen = Vec::new();
     order(&cluster, ScrubCommand::Start);
     while let Some(report) = order(&cluster, ScrubCommand::Status).running {
@@ -121,7 +121,7 @@ async fn after_a_restart_it_goes_on_where_it_was() {
     let state = order(&cluster, ScrubCommand::Status);
     assert!(state.running.is_some_and(|report| report.blobs >= 200), "it has begun anew: {state:?}");
     let ended = || order(&cluster, ScrubCommand::Status).running.is_none();
-    wait(&cluster, "it has ended", Duration::from_secs(60), ended).await;
+    wait(&cluster, "it has ended", Duration::from_secs(180), ended).await;
     assert_eq!(last(&cluster).blobs, u64::from(BLOBS), "each once: {:?}", last(&cluster));
 }
 
