@@ -40,6 +40,7 @@ mod offline;
 mod pair;
 pub mod peer;
 mod pins;
+mod position;
 mod progress;
 mod queue;
 mod read_ahead;

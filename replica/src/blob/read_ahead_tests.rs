@@ -161,8 +161,7 @@ async fn a_small_file_is_verified_from_its_start_to_its_footer() {
     assert_eq!(fragment.store.verify(GROUP, BLOB).await.unwrap(), Some(256 * KIB));
     fragment.assert_one_pass();
 
-    // Its footer begins in one chunk and ends in the next.
     let copy = ColdBlob::copy(2 * CHUNK - 9).await;
     assert_eq!(copy.store.verify(GROUP, BLOB).await.unwrap(), Some(2 * CHUNK - 9));
-    assert_eq!(copy.disk.traced_reads(), [0..CHUNK, CHUNK..2 * CHUNK, 2 * CHUNK..copy.file_len()]);
+    copy.assert_one_pass();
 }

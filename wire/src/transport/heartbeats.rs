@@ -4,6 +4,7 @@
 //! length u32 LE | changes | heartbeat | full | false | custody | applied hashes | durable marks | may bootstrap
 //!               | quiescent groups | takes fragments | unreadable blobs | build | index disk
 //!               | takes unhashed | file findings | cluster format | blob writes | failure domain | pressure
+//!               | slow scrub
 //! ```
 //! All but the length is postcard. A reader ignores what follows the fields that it knows.
 //!
@@ -21,7 +22,7 @@ use serde::{Deserialize, Serialize};
 use super::encode;
 use super::heartbeat_changes::Baseline;
 use crate::awake;
-use crate::heartbeat::{AppliedHash, DurableMark, Heartbeat, Load};
+use crate::heartbeat::{AppliedHash, DurableMark, FileFindings, Heartbeat, Load};
 use crate::service::Body;
 use crate::shared_list::SharedList;
 use crate::trailing::OmittedField;
@@ -73,7 +74,8 @@ pub fn serve_heartbeats(_head: &[u8], heartbeats: BoxStream<'static, Heartbeat>)
             heartbeat.cluster_format,
             heartbeat.load.blob_writes,
             &heartbeat.domain,
-            OmittedField(heartbeat.load.pressure),
+            heartbeat.load.pressure,
+            OmittedField(heartbeat.files.slow_scrub),
         ));
         Ok([&((changes.len() + record.len()) as u32).to_le_bytes()[..], &changes, &record].concat().into())
     });
@@ -120,7 +122,8 @@ fn read_heartbeat(record: &[u8]) -> Option<Heartbeat> {
     crate::needed_for_protocol!(5);
     let (blob_writes, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
     let (domain, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
-    let pressure = postcard::from_bytes(rest).unwrap_or_default();
+    let (pressure, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
+    let slow_scrub = postcard::from_bytes(rest).unwrap_or_default();
     Some(Heartbeat {
         full,
         custody,
@@ -132,7 +135,7 @@ fn read_heartbeat(record: &[u8]) -> Option<Heartbeat> {
         unreadable,
         build,
         takes_unhashed,
-        files,
+        files: FileFindings { slow_scrub, ..files },
         cluster_format,
         domain,
         load: Load { index_disk, blob_writes, pressure, ..heartbeat.load },
@@ -146,9 +149,11 @@ mod tests {
 
     use super::*;
     use crate::balance::FailureDomain;
-    use crate::heartbeat::{FileFindings, IndexDisk, Layout, NodeBuild, NodeInfo, UnreadableBlobs, WriteLoad};
+    use crate::heartbeat::{IndexDisk, Layout, NodeBuild, NodeInfo, UnreadableBlobs, WriteLoad};
     use crate::id::{ClusterId, Epoch, GroupId, NodeId};
     use crate::placement::{GroupPlacement, HashRange, ShardMap};
+    use crate::pressure::Pressure;
+    use crate::scrub::SlowScrub;
 
     fn heartbeat(version: u64, shards: u32) -> Heartbeat {
         let place = |(id, range)| GroupPlacement {
@@ -238,8 +243,22 @@ mod tests {
         let record = records(std::slice::from_ref(&located)).await.remove(0);
         let without_last = |bytes: usize| read_record(&record[4..record.len() - bytes], &mut Baseline::default());
         assert_eq!(without_last(0), Some(located));
-        assert_eq!(without_last(5), Some(writing));
-        assert_eq!(without_last(8), Some(shortest));
-        assert_eq!(without_last(9), None);
+        assert_eq!(without_last(6), Some(writing));
+        assert_eq!(without_last(9), Some(shortest));
+        assert_eq!(without_last(10), None);
+    }
+
+    #[tokio::test]
+    async fn a_slow_scrub_only_appends_to_the_record() {
+        for pressure in [None, Some(Pressure::default())] {
+            let usual = Heartbeat { load: Load { pressure, ..Load::default() }, ..heartbeat(1, 4) };
+            let mut slow = usual.clone();
+            slow.files.slow_scrub = Some(SlowScrub { needed_ms: 2, interval_ms: 1 });
+
+            let usual_record = records(&[usual]).await.remove(0);
+            let slow_record = records(std::slice::from_ref(&slow)).await.remove(0);
+            assert!(slow_record[4..].starts_with(&usual_record[4..]));
+            assert_eq!(read_record(&slow_record[4..], &mut Baseline::default()), Some(slow));
+        }
     }
 }
