@@ -12,14 +12,14 @@ use futures::future::join_all;
 use holdfast_cluster::membership::Membership;
 use holdfast_gateway_store::encryption::kms::{SignInTurn, SignInTurns};
 use holdfast_replica::file::{self, Files, OpenMode};
+use holdfast_replica::protocol::SIGN_IN;
 use holdfast_wire::encryption::sign_in::{
-    CredentialHash, REJECTION_HOLD, SIGN_IN, SignInRequest, SignInState, SignInStep, TURN_TIMEOUT,
+    CredentialHash, REJECTION_HOLD, SignInRequest, SignInState, SignInStep, TURN_TIMEOUT,
 };
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::seam::Clock;
-use holdfast_wire::service::Body;
-use holdfast_wire::transport::{Client, decode, encode};
+use holdfast_wire::transport::Client;
 use tokio::time::{Instant, sleep};
 
 use crate::config::Config;
@@ -103,7 +103,7 @@ impl SharedSignIns {
 
     async fn ask(&self, node: NodeId, request: SignInRequest) -> Result<SignInState, CallError> {
         let target = self.membership.view().target(node).ok_or(CallError::NotHosted)?;
-        decode(&self.client.exchange(&target, SIGN_IN, encode(&request), Body::empty(), CALL_TIMEOUT).await?.0)
+        self.client.call_dedicated(&target, SIGN_IN, &request, CALL_TIMEOUT).await
     }
 }
 

@@ -23,6 +23,7 @@ pub mod node;
 pub mod peers;
 pub mod plan;
 pub mod position;
+pub mod protocol;
 pub mod raft;
 mod report;
 mod service;

@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::future::join_all;
 use holdfast_cluster::worker::{Activity, Next, Worker};
 use holdfast_logging::AuditLog;
-use holdfast_wire::audit::{AUDIT_FIND, AUDIT_PUBLISH, AuditEntry, AuditFilter, page};
-use holdfast_wire::service::Body;
-use holdfast_wire::transport::{Client, PeerTarget, decode, encode};
+use holdfast_replica::protocol::{AUDIT_FIND, AUDIT_PUBLISH};
+use holdfast_wire::audit::{AuditEntry, AuditFilter, page};
+use holdfast_wire::endpoint::Endpoint;
+use holdfast_wire::transport::{Client, PeerTarget};
 
 use crate::cluster::{Cluster, status};
 
@@ -52,7 +52,7 @@ impl AuditExchange {
     pub async fn publish(&self) -> bool {
         let entries = self.named(self.log.since(self.last_sent.load(Ordering::Relaxed)));
         let Some(last) = entries.last() else { return true };
-        let taken = !self.call_nodes(AUDIT_PUBLISH, encode(&entries)).await.is_empty();
+        let taken = !self.call_nodes(AUDIT_PUBLISH, &entries).await.is_empty();
         if taken {
             self.last_sent.store(last.number, Ordering::Relaxed);
         }
@@ -61,8 +61,7 @@ impl AuditExchange {
 
     /// A [`page`] of the matching records of all processes, without duplicates.
     pub async fn find(&self, filter: &AuditFilter) -> AuditSearchResult {
-        let answers = self.call_nodes(AUDIT_FIND, encode(filter)).await;
-        let answers: Vec<Vec<AuditEntry>> = answers.iter().filter_map(|answer| decode(answer).ok()).collect();
+        let answers = self.call_nodes(AUDIT_FIND, filter).await;
         let everywhere = !answers.is_empty();
         let mut entries = self.named(self.log.find(filter));
         entries.extend(answers.into_iter().flatten());
@@ -76,17 +75,18 @@ impl AuditExchange {
     }
 
     /// Sends a request to all live nodes, and returns the successful responses.
-    async fn call_nodes(&self, path: &'static str, head: Bytes) -> Vec<Bytes> {
+    async fn call_nodes<Q, A>(&self, endpoint: Endpoint<Q, A>, request: &Q) -> Vec<A> {
         let Some(view) = self.cluster.view() else { return Vec::new() };
         let mut asks = Vec::new();
         for (heartbeat, age_ms) in &view.heartbeats {
             if status::is_alive(*age_ms) {
-                let (node, head) = (&heartbeat.node, head.clone());
+                let node = &heartbeat.node;
                 let target =
                     PeerTarget { address: node.address.clone(), cluster: Some(view.cluster), node: Some(node.id) };
                 asks.push(async move {
-                    let answer = self.client.exchange(&target, path, head, Body::empty(), TIMEOUT).await;
-                    answer.map(|(head, _)| head).inspect_err(
+                    let answer = self.client.call_dedicated(&target, endpoint, request, TIMEOUT).await;
+                    let path = endpoint.route.path;
+                    answer.inspect_err(
                         |error| tracing::debug!(path, %error, "a node did not respond to an audit request"),
                     )
                 });

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use holdfast_cluster::membership::{MembershipView, NodeLink};
-use holdfast_wire::backup::{BLOB_LOSS, BackupRequest};
+use holdfast_replica::protocol::BLOB_LOSS;
+use holdfast_wire::backup::BackupRequest;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::request::{Request, Response, TrailingField};
@@ -55,7 +56,7 @@ pub(super) async fn blob_loss(cluster: &Cluster, group: GroupId, blob: BlobId, f
     let deadline = Instant::now() + LOSS_TIMEOUT;
     for member in members(&cluster.router.membership().view(), group, first) {
         let time_left = deadline.checked_duration_since(Instant::now())?;
-        if let Ok(lost) = cluster.call_node(member.node, BLOB_LOSS, &(group, blob), time_left).await {
+        if let Ok(lost) = cluster.call(member.node, BLOB_LOSS, &(group, blob), time_left).await {
             return lost;
         }
     }

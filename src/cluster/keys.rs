@@ -2,20 +2,16 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use holdfast_cluster::worker::{Activity, Next, Worker, Workers};
 use holdfast_gateway_sync::site::{GatewayRoster, SiteGateways};
-use holdfast_wire::encryption::key_report::{
-    FoundReports, KEYS_FIND, KEYS_PUBLISH, KeyReport, KeyReports, REPORT_INTERVAL, REPORT_LEASE,
-};
-use holdfast_wire::error::CallError;
+use holdfast_replica::protocol::{GATEWAY_WORKERS, KEYS_FIND, KEYS_PUBLISH};
+use holdfast_wire::encryption::key_report::{FoundReports, KeyReport, KeyReports, REPORT_INTERVAL, REPORT_LEASE};
+use holdfast_wire::endpoint::Endpoint;
 use holdfast_wire::format::NEWEST;
 use holdfast_wire::id::{GroupId, NodeId};
-use holdfast_wire::transport::encode;
-use holdfast_wire::worker::GATEWAY_WORKERS;
 use tokio::time::{Instant, timeout_at};
 
 use super::{Cluster, WATCH_INTERVAL};
@@ -72,8 +68,8 @@ where
         let began = Instant::now();
         if self.sent.as_ref() != Some(&due) || began >= self.repeat_at {
             let report = KeyReport { workers: Some(self.workers.statuses()), ..due.0.clone() };
-            let (message, (holders, majority)) = (encode(&report.message()), &due.1);
-            let calls = holders.iter().map(|node| cluster.exchange(*node, KEYS_PUBLISH, message.clone(), TIMEOUT));
+            let (holders, majority) = &due.1;
+            let calls = holders.iter().map(|node| cluster.call(*node, KEYS_PUBLISH, &report, TIMEOUT));
             let errors: Vec<_> = join_all(calls).await.into_iter().filter_map(Result::err).collect();
             for error in &errors {
                 tracing::debug!(%error, "failed to report this gateway's encryption keys to a node; will retry");
@@ -102,27 +98,23 @@ impl GatewayRoster for Cluster {
 impl Cluster {
     /// Collects the reports from the voters of the root group.
     pub async fn gateway_keys(&self) -> GatewayKeys {
-        let FoundReports { reports, complete } = self.find_reports(KEYS_FIND, FoundReports::decode).await;
+        let FoundReports { reports, complete } = self.find_reports(KEYS_FIND).await;
         GatewayKeys { reports: reports.into_iter().map(|(report, _)| report).collect(), complete }
     }
 
     /// Collects the reports with their workers. Voters of an older release contribute none.
     pub async fn gateway_workers(&self) -> FoundReports {
-        self.find_reports(GATEWAY_WORKERS, FoundReports::decode_with_workers).await
+        self.find_reports(GATEWAY_WORKERS).await
     }
 
     /// The latest report of each gateway. The result is complete if those of a majority of the voters are.
-    async fn find_reports(
-        &self,
-        path: &'static str,
-        decode: fn(&[u8]) -> Result<FoundReports, CallError>,
-    ) -> FoundReports {
+    async fn find_reports(&self, endpoint: Endpoint<(), FoundReports>) -> FoundReports {
         let (holders, majority) = self.key_report_holders();
-        let find = |node| self.exchange(node, path, Bytes::new(), TIMEOUT);
+        let find = |node| self.call(node, endpoint, &(), TIMEOUT);
         let mut calls: FuturesUnordered<_> = holders.into_iter().map(find).collect();
         let (mut merged, mut complete, mut deadline) = (KeyReports::new(Instant::now()), 0, Instant::now() + TIMEOUT);
         while let Ok(Some(response)) = timeout_at(deadline, calls.next()).await {
-            let Ok(found) = response.and_then(|head| decode(&head)) else { continue };
+            let Ok(found) = response else { continue };
             let now = Instant::now();
             for (report, age) in found.reports {
                 merged.add(report, now.checked_sub(age).unwrap_or(now));

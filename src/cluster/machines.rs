@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::future::join_all;
 use holdfast_cluster::worker::{Activity, Next, Worker};
+use holdfast_wire::endpoint::{Codec, Endpoint, Route};
+use holdfast_wire::error::CallError;
 use holdfast_wire::seam::split_disk;
 use holdfast_wire::transport::PeerTarget;
 use tokio::time::Instant;
@@ -14,8 +15,15 @@ use tokio::time::Instant;
 use super::status::disks::{DiskState, MachineReport};
 use super::{Cluster, WATCH_INTERVAL};
 
-/// The path on which a machine responds with its [`MachineReport`] in JSON. Nodes reject it.
-pub const MACHINE: &str = "/machine";
+/// Only a machine with several disks serves this call.
+pub const MACHINE: Endpoint<(), MachineReport> = Endpoint {
+    route: Route::since(4, "/machine"),
+    request: Codec::POSTCARD,
+    response: Codec {
+        encode: |report| serde_json::to_vec(report).expect("a report is always encodable").into(),
+        decode: |head| serde_json::from_slice(head).map_err(|error| CallError::Malformed { reason: error.to_string() }),
+    },
+};
 
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// How often machines are asked while all nodes and disks are healthy.
@@ -30,8 +38,7 @@ impl Cluster {
     /// The report of the machine at `address`; `None` if nothing responds there, or a single node does.
     pub async fn ask_machine(&self, address: &str) -> Option<MachineReport> {
         let target = PeerTarget { address: address.to_owned(), cluster: self.router.cluster(), node: None };
-        let (head, _) = self.client.ask(&target, MACHINE, Bytes::new(), Bytes::new(), TIMEOUT).await.ok()?;
-        serde_json::from_slice(&head).ok()
+        self.client.call(&target, MACHINE, &(), TIMEOUT).await.ok()
     }
 }
 

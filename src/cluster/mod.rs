@@ -17,22 +17,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use holdfast_cluster::membership::{Membership, MembershipView};
 use holdfast_cluster::router::{RequestModes, RouteError, Router, RouterOptions};
 use holdfast_gateway_store::remote::RemoteRegistry;
 use holdfast_wire::bucket::Bucket;
+use holdfast_wire::endpoint::Endpoint;
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::ClusterView;
 use holdfast_wire::id::{BucketId, GroupId, NodeId, ObjectKey};
 use holdfast_wire::request::{Read, Refusal, Request, Response, RootRequest, Write, WriteOutcome};
 use holdfast_wire::seam::{Clock, Random, Seams};
-use holdfast_wire::service::Body;
-use holdfast_wire::transport::{Client, decode, encode};
+use holdfast_wire::transport::Client;
 use holdfast_wire::usage::Usage;
 use parking_lot::Mutex;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
 pub use self::error::{OperationError, RemovalRisk};
@@ -195,26 +192,16 @@ impl Cluster {
         self.known_view()?.can_lead(group, Instant::now()).then_some(()).ok_or(OperationError::NoLeader(group))
     }
 
-    /// Sends a request to one node on an internal path, bypassing the router.
-    pub async fn call_node<Q: Serialize, A: DeserializeOwned>(
+    /// Calls one node, bypassing the router.
+    pub async fn call<Q, A>(
         &self,
         node: NodeId,
-        path: &'static str,
-        question: &Q,
+        endpoint: Endpoint<Q, A>,
+        request: &Q,
         within: Duration,
     ) -> Result<A, CallError> {
-        decode(&self.exchange(node, path, encode(question), within).await?)
-    }
-
-    async fn exchange(
-        &self,
-        node: NodeId,
-        path: &'static str,
-        head: Bytes,
-        within: Duration,
-    ) -> Result<Bytes, CallError> {
         let target = self.router.membership().view().target(node).ok_or(CallError::NotHosted)?;
-        Ok(self.client.exchange(&target, path, head, Body::empty(), within).await?.0)
+        self.client.call_dedicated(&target, endpoint, request, within).await
     }
 }
 

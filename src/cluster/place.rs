@@ -4,12 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_cluster::membership::NodeLink;
-use holdfast_replica::plan::change::{
-    NEXT_NODE_ID, NoHome, PLACE, PlacementChange, PlacementRefusal, PlacementRequest, crowded_shard,
-};
+use holdfast_replica::plan::change::{NoHome, PlacementChange, PlacementRefusal, PlacementRequest, crowded_shard};
 use holdfast_replica::plan::domains::Locations;
 use holdfast_replica::plan::targets::SharedZones;
-use holdfast_wire::balance::{BALANCE, Balance, PlacementObstacle};
+use holdfast_replica::protocol::{BALANCE, NEXT_NODE_ID, PLACE};
+use holdfast_wire::balance::PlacementObstacle;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{GroupId, NodeId, RequestId};
 use holdfast_wire::request::{Response, RootRequest};
@@ -25,9 +24,7 @@ impl Cluster {
     pub async fn place(&self, change: PlacementChange, shared_zones: SharedZones) -> Result<(), OperationError> {
         self.require_quorum(GroupId::ROOT)?;
         let request = &PlacementRequest { request: RequestId(self.random.next_u128()), change, shared_zones };
-        let ask = |leader: Arc<NodeLink>, within| async move {
-            self.call_node::<_, Result<(), PlacementRefusal>>(leader.node, PLACE, request, within).await
-        };
+        let ask = |leader: Arc<NodeLink>, within| self.call(leader.node, PLACE, request, within);
         let began = Instant::now();
         loop {
             let asked = self.router.at_leader(GroupId::ROOT, WRITE_TIMEOUT, began + WRITE_TIMEOUT, ask).await;
@@ -48,8 +45,8 @@ impl Cluster {
     pub async fn has_never_had(&self, node: NodeId) -> Result<bool, CallError> {
         holdfast_wire::needed_for_protocol!(5);
         let ask = |leader: Arc<NodeLink>, within| async move {
-            match self.call_node::<_, NodeId>(leader.node, NEXT_NODE_ID, &(), within).await {
-                Err(CallError::Malformed { .. }) => Ok(false),
+            match self.call(leader.node, NEXT_NODE_ID, &(), within).await {
+                Err(CallError::OlderPeer { .. }) => Ok(false),
                 next => next.map(|next| !(NodeId(1)..next).contains(&node)),
             }
         };
@@ -60,7 +57,7 @@ impl Cluster {
     pub async fn check_zones_for_coding(&self) -> Result<(), OperationError> {
         let view = self.known_view()?;
         let leader = view.leader(GroupId::ROOT).ok_or(OperationError::NoLeader(GroupId::ROOT))?;
-        let plan = self.call_node::<_, Balance>(leader.node, BALANCE, &None::<bool>, READ_TIMEOUT).await;
+        let plan = self.call(leader.node, BALANCE, &None, READ_TIMEOUT).await;
         let domains = plan.map_err(|error| OperationError::of(GroupId::ROOT, error))?.known_domains();
 
         let locations = Locations::new(domains.iter().map(|(node, it)| (*node, it.zone.as_str(), it.machine.as_str())));

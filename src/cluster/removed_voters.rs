@@ -1,7 +1,7 @@
 //! Finds the removed voters of which this process has not heard. The layout no longer has their addresses, so a process
 //! that starts during a removal would take them for down.
 
-use holdfast_wire::heartbeat::ADDRESS;
+use holdfast_replica::protocol::ADDRESS;
 use holdfast_wire::id::{GroupId, NodeId};
 use tokio::time::Instant;
 
@@ -25,7 +25,7 @@ impl Cluster {
         for (voter, groups) in view.removed_voters(now).iter().filter(|(voter, _)| view.node(**voter).is_none()) {
             let Some(member) = groups.iter().find_map(|group| member_in_need(*voter, *group)) else { continue };
             is_any_needed = true;
-            match self.call_node::<_, Option<String>>(member, ADDRESS, voter, WATCH_INTERVAL).await {
+            match self.call(member, ADDRESS, voter, WATCH_INTERVAL).await {
                 Ok(address) => address.iter().for_each(|address| membership.listen_to(address)),
                 Err(error) => tracing::debug!(%voter, %error, "failed to look up a removed voter; will retry"),
             }

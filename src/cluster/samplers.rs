@@ -6,7 +6,8 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
 use holdfast_cluster::worker::{Activity, Next, Worker, Workers};
-use holdfast_wire::balance::{BALANCE, Balance};
+use holdfast_replica::protocol::BALANCE;
+use holdfast_wire::balance::Balance;
 use holdfast_wire::bucket_query::{BucketDetail, BucketFilter};
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::remote::RemoteBucket;
@@ -99,7 +100,7 @@ impl Worker for ZoneSampler {
             cluster.since.lock().adopt_plan(Balance::default());
             return Next::After(WATCH_INTERVAL);
         };
-        let plan = cluster.call_node::<_, Balance>(leader.node, BALANCE, &None::<bool>, READ_TIMEOUT).await;
+        let plan = cluster.call(leader.node, BALANCE, &None, READ_TIMEOUT).await;
         if let Err(error) = &plan {
             tracing::debug!(%error, "failed to fetch the zones of the nodes; will retry");
             activity.failed(error);

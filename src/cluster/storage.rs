@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::join_all;
-use holdfast_wire::balance::{FIGURES, NodeFigures, Pause};
+use holdfast_replica::protocol::FIGURES;
+use holdfast_wire::balance::{NodeFigures, Pause};
 use holdfast_wire::erasure::ErasureSetting;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::GroupId;
@@ -78,8 +79,7 @@ impl Cluster {
         let pause = Pause::default();
         let alive = view.layout().nodes.iter().map(|node| node.id).filter(|id| view.alive(*id, now).is_some());
         let ids: Vec<_> = alive.collect();
-        let responses =
-            join_all(ids.iter().map(|id| self.call_node::<_, NodeFigures>(*id, FIGURES, &pause, within))).await;
+        let responses = join_all(ids.iter().map(|id| self.call(*id, FIGURES, &pause, within))).await;
         ids.into_iter().zip(responses).filter_map(|(id, figures)| Some((id.0, figures.ok()?))).collect()
     }
 }

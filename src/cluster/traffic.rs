@@ -11,9 +11,10 @@ use holdfast_cluster::worker::{Activity, Next, Worker};
 use holdfast_gateway::admission::usage::ByName;
 use holdfast_gateway::admission::{FairGate, Resource};
 use holdfast_gateway::metrics::GatewayMetrics;
+use holdfast_replica::protocol::{TRAFFIC_FIND, TRAFFIC_PUBLISH};
 use holdfast_wire::encryption::key_report::KeyReport;
 use holdfast_wire::id::NodeId;
-use holdfast_wire::traffic::{SLOT_MS, TRAFFIC_FIND, TRAFFIC_PUBLISH, TrafficCounts, TrafficSlot};
+use holdfast_wire::traffic::{SLOT_MS, TrafficCounts, TrafficSlot};
 use tokio::time::Instant;
 
 use super::{Cluster, WATCH_INTERVAL};
@@ -75,7 +76,7 @@ impl Worker for TrafficReporter {
         // A report is never repeated, because a node could count it twice.
         let cluster = &self.cluster;
         let holders = cluster.traffic_holders();
-        let calls = holders.iter().map(|node| cluster.call_node::<_, ()>(*node, TRAFFIC_PUBLISH, &report, TIMEOUT));
+        let calls = holders.iter().map(|node| cluster.call(*node, TRAFFIC_PUBLISH, &report, TIMEOUT));
         for error in join_all(calls).await.into_iter().filter_map(Result::err) {
             tracing::debug!(%error, "failed to report this gateway's traffic to a node");
             activity.failed(error);
@@ -129,7 +130,7 @@ impl Cluster {
         let end = self.clock.unix_millis().saturating_sub(REPORT_DELAY_MS) / SLOT_MS;
 
         let holders = self.traffic_holders();
-        let calls = holders.iter().map(|node| self.call_node::<_, Vec<TrafficSlot>>(*node, TRAFFIC_FIND, &(), TIMEOUT));
+        let calls = holders.iter().map(|node| self.call(*node, TRAFFIC_FIND, &(), TIMEOUT));
         let (responses, running) = tokio::join!(join_all(calls), self.gateway_keys());
 
         let slots = responses.into_iter().flatten().flatten().collect();

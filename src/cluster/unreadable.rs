@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::join_all;
+use holdfast_replica::protocol::SCRUB_UNREADABLE;
 use holdfast_wire::id::NodeId;
-use holdfast_wire::scrub::{SCRUB_UNREADABLE, UnreadableObject};
+use holdfast_wire::scrub::UnreadableObject;
 
 use super::Cluster;
 use super::status::ClusterStatus;
@@ -21,7 +22,7 @@ impl Cluster {
         let nodes: BTreeSet<u64> = reporters.iter().map(|(node, _)| *node).collect();
         let asked = nodes.into_iter().map(|node| async move {
             let mut objects: Vec<UnreadableObject> =
-                self.call_node(NodeId(node), SCRUB_UNREADABLE, &(), TIMEOUT).await.unwrap_or_default();
+                self.call(NodeId(node), SCRUB_UNREADABLE, &(), TIMEOUT).await.unwrap_or_default();
             objects.retain(|object| reporters.contains(&(node, object.group.0)));
             objects
         });

@@ -10,9 +10,10 @@ use std::time::Duration;
 
 use futures::future::{join_all, select_ok};
 use holdfast_cluster::membership::{Membership, MembershipView};
+use holdfast_replica::protocol::ANNOUNCE;
 use holdfast_wire::id::NodeId;
 use holdfast_wire::seam::{Seams, local_ip_towards};
-use holdfast_wire::transport::{ANNOUNCE, AddressHint, Announcement, Client, PeerTarget, ReachReport};
+use holdfast_wire::transport::{AddressHint, Announcement, Client, PeerTarget, ReachReport};
 use tokio::time::{Instant, sleep, timeout};
 
 /// The interval between rounds while a node is unreachable.
@@ -142,7 +143,7 @@ impl Announcer {
     /// Swaps announcements with one node. Returns the reports in its response.
     async fn ask(&self, target: &PeerTarget) -> Option<Vec<ReachReport>> {
         let request = self.seams.addresses.announcement();
-        let response: Announcement = self.client.question(target, ANNOUNCE, &request, ROUND_TIMEOUT).await.ok()?;
+        let response: Announcement = self.client.call(target, ANNOUNCE, &request, ROUND_TIMEOUT).await.ok()?;
         self.seams.addresses.learn(response.hints);
         Some(response.reports)
     }

@@ -9,11 +9,6 @@ use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
-/// The path for sending new [`AuditEntry`]s. The response is empty.
-pub const AUDIT_PUBLISH: &str = "/audit/tell";
-/// The path for querying with a [`AuditFilter`]. The response is a list of [`AuditEntry`]s.
-pub const AUDIT_FIND: &str = "/audit/find";
-
 /// Maximum number of entries that a process keeps.
 const ENTRIES_MAX: usize = 10_000;
 /// Maximum total size of the kept records, in bytes. It is needed because clients influence their length.

@@ -6,10 +6,6 @@ use serde::{Deserialize, Serialize};
 use crate::id::{BlobId, GroupId};
 use crate::trailing::TrailingField;
 
-/// The RPC path for asking a member why a blob could not be read. It takes `(GroupId, BlobId)` and returns
-/// `Option<bool>`: `true` if the blob is lost, `false` if a node that is down may have it, and `None` if neither is known.
-pub const BLOB_LOSS: &str = "/backup/blob-loss";
-
 /// A backup request. Any group member can serve it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BackupRequest {

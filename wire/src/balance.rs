@@ -9,12 +9,6 @@ use crate::id::{GroupId, NodeId};
 use crate::request::TrailingField;
 use crate::split::{SplitProgress, SplitReason};
 
-/// The path on which the root leader sends a node the current [`Pause`] and receives its [`NodeFigures`].
-pub const FIGURES: &str = "/figures";
-/// The path for sending the root leader an `Option<bool>` that pauses or resumes rebalancing; `None` changes nothing.
-/// The response is a [`Balance`].
-pub const BALANCE: &str = "/balance";
-
 /// Whether rebalancing is paused. Nodes exchange and persist this value; the most recent one wins.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Pause {

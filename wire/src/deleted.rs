@@ -82,9 +82,6 @@ pub struct RetainedUsage {
     pub bytes: u64,
 }
 
-/// The path that takes a [`PurgedQuery`] and returns a [`PurgeReport`]. Older releases refuse it.
-pub const PURGED: &str = "/undelete/purged";
-
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PurgedQuery {
     pub bucket: BucketId,

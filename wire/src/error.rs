@@ -47,7 +47,7 @@ pub enum CallError {
         /// A description for log messages.
         reason: String,
     },
-    /// Not applied. The receiver cannot parse the request (version mismatch or broken framing); do not retry.
+    /// Not applied. The request is damaged or invalid; do not retry. It says nothing about the peer's version.
     #[error("malformed request: {reason}")]
     Malformed {
         /// A description for log messages.
@@ -59,6 +59,10 @@ pub enum CallError {
     /// Not read. The shard was split, and the caller's map does not show it yet.
     #[error("shard {} was split; some of its keys are now in shard {}", .0.parent, .0.child)]
     Moved(Split),
+    /// Nothing was sent: the peer's version in the handshake precedes the request. The caller handles this error itself,
+    /// because release 0.3.0 cannot decode it.
+    #[error("the node runs an older release, and the request needs protocol version {needed}")]
+    OlderPeer { needed: u8 },
 }
 
 impl CallError {

@@ -6,9 +6,6 @@ use crate::id::{BucketId, GroupId, ObjectKey};
 use crate::object::Summary;
 use crate::request::NotRead;
 
-/// The path for sending a [`FaultCommand`]. The response is a [`FaultResponse`].
-pub const FAULT: &str = "/fault";
-
 /// A fault injection command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FaultCommand {

@@ -36,10 +36,6 @@ macro_rules! needed_for_protocol {
     };
 }
 
-/// The path that takes the cluster's format, and returns a [`FormatReport`] once the node has adopted it. Releases
-/// before format 5 do not know it.
-pub const FORMAT_REPORT: &str = "/format";
-
 /// What a node contributes to the decision whether the cluster can be finalized.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FormatReport {

@@ -310,9 +310,6 @@ impl Layout {
     }
 }
 
-/// The path that takes a [`NodeId`] and returns that node's peer address, if it is known. Older releases refuse it.
-pub const ADDRESS: &str = "/address";
-
 /// The cluster as one process sees it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterView {

@@ -4,8 +4,8 @@
 //! randomness); [`id`] and [`placement`] (names and key placement); [`object`], [`bucket`], [`encryption`], [`identity`],
 //! [`remote`], [`feed`], [`replication`], [`site`] and [`condition`] (records); [`request`] and [`error`] (requests and
 //! responses); [`heartbeat`] (replica status); [`context`] (request IDs and tracing); [`frame`], [`handshake`] and
-//! [`transport`] (authenticated connections); and [`service`] (the trait for a replica, in this process or on another
-//! node).
+//! [`transport`] (authenticated connections); [`endpoint`] (typed calls); and [`service`] (the trait for a replica, in
+//! this process or on another node).
 
 pub mod acl;
 pub mod audit;
@@ -21,6 +21,7 @@ pub mod context;
 pub mod deleted;
 pub mod due;
 pub mod encryption;
+pub mod endpoint;
 pub mod erasure;
 pub mod error;
 pub mod expiry;

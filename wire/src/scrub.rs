@@ -4,15 +4,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::GroupId;
 
-/// The path for sending a [`ScrubCommand`]. The response is a [`ScrubState`].
-pub const SCRUB: &str = "/scrub";
-/// The path for listing some of the objects whose data no node can supply or rebuild. It takes `()`, and the response
-/// is a `Vec<String>`.
-pub const SCRUB_LOST: &str = "/scrub/lost";
-/// As [`SCRUB_LOST`], but with the objects that a silent node may still save. The response is a
-/// `Vec<UnreadableObject>`.
-pub const SCRUB_UNREADABLE: &str = "/scrub/unreadable";
-
 /// An object whose data the responding nodes can neither supply nor rebuild.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnreadableObject {

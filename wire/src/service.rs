@@ -6,6 +6,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::{BoxStream, StreamExt};
 
+use crate::endpoint::{PeerResponse, Route};
 use crate::error::CallError;
 use crate::heartbeat::Heartbeat;
 use crate::request::{Request, Response};
@@ -73,12 +74,13 @@ pub trait Service: Send + Sync + 'static {
     /// the timeout for the head of a response from another process. By default there are no such paths.
     fn exchange(
         &self,
-        path: &'static str,
+        route: Route,
         _head: Bytes,
         _payload: Body,
         _within: Duration,
-    ) -> BoxFuture<'static, Result<(Bytes, Body), CallError>> {
-        Box::pin(futures::future::ready(Err(CallError::Malformed { reason: format!("no such path: {path}") })))
+    ) -> BoxFuture<'static, PeerResponse> {
+        let reason = format!("no such path: {}", route.path);
+        Box::pin(futures::future::ready(Err(CallError::Malformed { reason })))
     }
 
     /// Streams the replica's heartbeats. The stream ends when the replica becomes unreachable.

@@ -5,14 +5,6 @@ use serde::{Deserialize, Serialize};
 use crate::id::{BucketId, GroupId, NodeId};
 use crate::trailing::TrailingField;
 
-/// The path for sending a [`SplitRequest`] to the root leader. The response is a
-/// `Result<(Split, SplitPoint), SplitRefusal>`.
-pub const SPLIT: &str = "/split";
-/// The path for sending a [`Split`] to a member of the shard. The response is its [`Prepared`].
-pub const PREPARED: &str = "/split/prepared";
-/// The path for sending a [`SplitPointQuery`] to a member of the shard. The response is an `Option<SplitPoint>`.
-pub const MIDDLE: &str = "/split/middle";
-
 /// The most splits that are under way at once, in a finalized cluster.
 pub const SPLITS_MAX: usize = 8;
 

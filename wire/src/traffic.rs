@@ -13,11 +13,6 @@ use tokio::time::Instant;
 
 use crate::histogram::HistogramCounts;
 
-/// The path that takes a [`TrafficSlot`]. The response is empty.
-pub const TRAFFIC_PUBLISH: &str = "/traffic/publish";
-/// The path that takes `()` and returns a list of [`TrafficSlot`].
-pub const TRAFFIC_FIND: &str = "/traffic/find";
-
 /// The length of a slot in milliseconds.
 pub const SLOT_MS: u64 = 10_000;
 /// The number of slots that readers show: 15 minutes.
@@ -145,7 +140,7 @@ impl RecentTraffic {
         }
     }
 
-    /// The response of [`TRAFFIC_FIND`].
+    /// The response of `TRAFFIC_FIND`.
     pub fn slots(&self) -> Vec<&TrafficSlot> {
         self.0.values().map(|(slot, _)| slot).collect()
     }

@@ -2,12 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The path that takes `()` and returns a list of [`WorkerStatus`]. Older releases refuse it as malformed.
-pub const WORKERS: &str = "/workers";
-/// The path that returns the [reports](crate::encryption::key_report) of gateways together with their workers. Older releases refuse
-/// it as malformed.
-pub const GATEWAY_WORKERS: &str = "/workers/gateways";
-
 /// The status of one worker. Times are ages, so they do not depend on the process's wall clock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WorkerStatus {

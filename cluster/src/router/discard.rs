@@ -6,7 +6,8 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use holdfast_fragments::peer::{DROP, DropHead};
+use holdfast_fragments::peer::DropHead;
+use holdfast_fragments::protocol::DROP;
 use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::service::Body;
 use holdfast_wire::transport::encode;
@@ -35,7 +36,10 @@ impl Discards {
             let head = encode(&DropHead { group, id: blob });
             let mut requests = Vec::new();
             for holder in holders {
-                requests.push(timeout(TIMEOUT, holder.service().exchange(DROP, head.clone(), Body::empty(), TIMEOUT)));
+                requests.push(timeout(
+                    TIMEOUT,
+                    holder.service().exchange(DROP.route, head.clone(), Body::empty(), TIMEOUT),
+                ));
             }
             let failures = join_all(requests).await.iter().filter(|response| !matches!(response, Ok(Ok(_)))).count();
             tracing::debug!(%group, %blob, failures, "deleted the files of an unfinished upload");

@@ -30,9 +30,11 @@ pub fn after_leader(error: &CallError) -> RetryAction {
         | CallError::NotHeld
         | CallError::Aborted => RetryAction::Again(None),
         CallError::Unknown { .. } => RetryAction::Perhaps,
-        CallError::NoSpace | CallError::Overloaded | CallError::Malformed { .. } | CallError::Moved(_) => {
-            RetryAction::GiveUp
-        }
+        CallError::NoSpace
+        | CallError::Overloaded
+        | CallError::Malformed { .. }
+        | CallError::OlderPeer { .. }
+        | CallError::Moved(_) => RetryAction::GiveUp,
     }
 }
 
@@ -47,7 +49,7 @@ pub fn cause(error: &CallError) -> RetryCause {
         CallError::NotHeld | CallError::NotFresh => RetryCause::NotFresh,
         CallError::NoSpace => RetryCause::NoSpace,
         CallError::Overloaded => RetryCause::Overloaded,
-        CallError::Malformed { .. } => RetryCause::Malformed,
+        CallError::Malformed { .. } | CallError::OlderPeer { .. } => RetryCause::Malformed,
     }
 }
 
@@ -83,6 +85,7 @@ mod tests {
             CallError::Unknown { reason: reason.clone() },
             CallError::Malformed { reason },
             CallError::Aborted,
+            CallError::OlderPeer { needed: 6 },
         ];
         for error in all {
             assert_eq!(after_leader(&error) == RetryAction::Perhaps, !error.certainly_not_applied(), "{error}");

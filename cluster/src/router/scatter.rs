@@ -8,9 +8,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream::BoxStream;
-use holdfast_fragments::direct::{DirectPlan, FALL_BACK, Fallback, PLAN, PlanRequest, is_codable};
+use holdfast_fragments::direct::{DirectPlan, Fallback, PlanRequest, is_codable};
 use holdfast_fragments::fanout::{Fanout, FanoutFollower, FollowerRole, UploadForm, UploadSource};
 use holdfast_fragments::progress::NO_LIMIT;
+use holdfast_fragments::protocol::{FALL_BACK, PLAN};
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use holdfast_wire::service::Body;
@@ -76,7 +77,8 @@ impl RouterCore {
     async fn request_plan(&self, request: PlanRequest) -> Option<DirectPlan> {
         let view = self.view();
         let leader = view.leader(request.group).filter(|leader| view.alive(leader.node, Instant::now()).is_some())?;
-        let call = view.link(leader.node)?.service().exchange(PLAN, encode(&request), Body::empty(), PLAN_TIMEOUT);
+        let call =
+            view.link(leader.node)?.service().exchange(PLAN.route, encode(&request), Body::empty(), PLAN_TIMEOUT);
 
         let response = timeout(PLAN_TIMEOUT, call).await.ok()?;
         let response = response.and_then(|(head, _)| decode::<Option<DirectPlan>>(&head));
@@ -120,7 +122,7 @@ impl RouterCore {
 
         let (head, _) = tokio::select! {
             biased;
-            response = holder.service.exchange(FALL_BACK, encode(fallback), Body::empty(), NO_LIMIT) => response?,
+            response = holder.service.exchange(FALL_BACK.route, encode(fallback), Body::empty(), NO_LIMIT) => response?,
             () = self.membership.until_down(holder.node) => {
                 return Err(CallError::unavailable("the node that restores the copies is down"));
             }

@@ -27,7 +27,7 @@ impl Router {
             Ok(Response::Expiry(switch)) => Ok(switch),
             Ok(_) => Err(unexpected_response()),
             // A release that does not know the request cannot be part of a paused cluster.
-            Err(CallError::Malformed { .. }) => Ok(ExpirySwitch::default()),
+            Err(CallError::OlderPeer { .. }) => Ok(ExpirySwitch::default()),
             Err(error) => Err(error),
         }
     }

@@ -18,9 +18,6 @@ use tokio::time::Instant;
 
 use super::store::BlobStore;
 
-/// The path that takes a list of [`BlobId`]s and leases them. Older releases refuse it.
-pub const LEASE: &str = "/blob/lease";
-
 /// How long a lease lasts. It outlives a few failed renewals.
 pub const LEASE_DURATION: Duration = Duration::from_secs(20);
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(5);
@@ -90,7 +87,7 @@ impl ReadLeases {
         std::mem::take(&mut *self.due.lock())
     }
 
-    /// Handles [`LEASE`].
+    /// Handles [`LEASE`](crate::protocol::LEASE).
     pub fn grant(&self, blobs: Vec<BlobId>) {
         let until = Instant::now() + LEASE_DURATION;
         self.granted.lock().extend(blobs.into_iter().map(|blob| (blob, until)));

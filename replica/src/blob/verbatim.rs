@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
+use holdfast_fragments::protocol::READ_VERBATIM;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::service::Body;
@@ -20,9 +21,6 @@ use super::peer::{FetchError, PROGRESS_TIMEOUT};
 use super::reader::InheritedLookup;
 use super::{BlobClaim, BlobError, BlobForm, BlobStore};
 use crate::file::File;
-
-/// The RPC path for reading a blob's file as it is. It takes a group and a blob, and responds with the file's length.
-pub const READ_VERBATIM: &str = "/blob/verbatim";
 
 type Chunks = BoxStream<'static, Result<Bytes, CallError>>;
 
@@ -98,7 +96,8 @@ pub async fn serve(store: &BlobStore, head: Bytes) -> Result<(Bytes, Body), Call
 /// Writes the claimed blob's file with the bytes of the file that `source` has. The caller has to verify it.
 pub async fn copy(claim: &BlobClaim, client: &Client, source: &PeerTarget) -> Result<(), FetchError> {
     let request = encode(&(claim.group(), claim.id()));
-    let (head, payload) = client.exchange(source, READ_VERBATIM, request, Body::empty(), PROGRESS_TIMEOUT).await?;
+    let (head, payload) =
+        client.exchange(source, READ_VERBATIM.route, request, Body::empty(), PROGRESS_TIMEOUT).await?;
     let chunks = stream::try_unfold(payload.stream, |mut chunks| async move {
         let chunk = timeout(PROGRESS_TIMEOUT, chunks.try_next()).await.map_err(|_| CallError::Aborted)??;
         Ok::<_, CallError>(chunk.map(|chunk| (chunk, chunks)))

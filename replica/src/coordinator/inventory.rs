@@ -12,11 +12,10 @@ use holdfast_cluster::membership::NodeLink;
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::bucket_query::PAGE_BUCKETS;
 use holdfast_wire::error::CallError;
-use holdfast_wire::id::{BucketId, Epoch, GroupId};
+use holdfast_wire::id::{BucketId, GroupId};
 use holdfast_wire::placement::GroupPlacement;
 use holdfast_wire::request::TrailingField;
 use holdfast_wire::transport::encode;
-use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -24,34 +23,15 @@ use super::{ATTEMPT_TIMEOUT, Coordinator, push};
 use crate::index::command::Command;
 use crate::index::{Index, TermRecord};
 use crate::member::Member;
+use crate::protocol::{INVENTORY, InventoryQuery, ShardInventory};
 
-/// The path that takes an [`InventoryQuery`] and returns a [`ShardInventory`].
-pub const INVENTORY: &str = "/shard/inventory";
 /// The number of shards that are asked at once.
 const PARALLEL: usize = 32;
 /// The revision that a bucket gets when it is activated. Shards keep their equal copy from before the activation.
 const ACTIVATED: u64 = 2;
 
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub struct InventoryQuery {
-    group: GroupId,
-    /// The [`digest`] of the buckets that the shard should have.
-    expected: u64,
-    /// The first and last ID of the buckets in question.
-    ids: TrailingField<(BucketId, BucketId)>,
-}
-
 /// The first and last ID of a page of buckets, and their [`digest`].
 type ExpectedPage = ((BucketId, BucketId), u64);
-
-/// What a shard has received from the root group.
-#[derive(Debug, Serialize, Deserialize)]
-pub struct ShardInventory {
-    /// The epoch of its range, if it has one.
-    epoch: Option<Epoch>,
-    /// The [`fingerprint`] of each bucket; `None` if it has exactly the expected ones.
-    buckets: Option<BTreeSet<u64>>,
-}
 
 /// Handles [`INVENTORY`].
 pub fn inventory(member: &Member, query: InventoryQuery) -> Result<ShardInventory, CallError> {
@@ -159,12 +139,7 @@ async fn visit(
 
 async fn ask_shard(member: &Member, query: InventoryQuery, deadline: Instant) -> Result<ShardInventory, CallError> {
     let group = query.group;
-    let ask = |leader: Arc<NodeLink>, within| async move {
-        if leader.local {
-            return inventory(member, query);
-        }
-        member.ask_peer(leader.node, INVENTORY, &query, within).await
-    };
+    let ask = |leader: Arc<NodeLink>, within| member.call(leader.node, INVENTORY, &query, within);
     let found = member.router().at_leader(group, ATTEMPT_TIMEOUT, deadline, ask).await;
     found.map_err(|error| CallError::unavailable(format!("group {group}: {error}")))
 }

@@ -31,7 +31,6 @@ use holdfast_wire::id::{BucketId, GroupId, RequestId};
 use holdfast_wire::pressure::PROGRESS_TIMEOUT;
 use holdfast_wire::replication::SiteRole;
 use holdfast_wire::request::{Response, TrailingField};
-use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -39,23 +38,12 @@ use crate::format::Format;
 use crate::index::command::{Command, CommandOutcome, RootCommand};
 use crate::index::{ActiveSplit, Index};
 use crate::member::Member;
+use crate::protocol::{SHARD, ShardCommand};
 
-/// The path that takes a [`ShardCommand`] and returns its [`CommandOutcome`].
-pub const SHARD: &str = "/shard/propose";
 /// The timeout of one attempt to reach a shard's leader.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The interval between checks whether a split has ended.
 const SPLIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
-
-/// A command that the root leader sends to a shard's leader.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ShardCommand {
-    pub group: GroupId,
-    pub command: Command,
-    /// The format that the root group has committed. The shard is raised to it first, so it never gets a bucket, and
-    /// with it writes, in an older format.
-    pub format: TrailingField<u8>,
-}
 
 /// The locks that order the root leader's operations.
 pub struct Coordinator {
@@ -168,15 +156,8 @@ pub async fn push(
     deadline: Instant,
 ) -> Result<CommandOutcome, CallError> {
     let propose = |leader: Arc<NodeLink>, within| async move {
-        let command = command.clone();
-        if !leader.local {
-            let format = TrailingField(member.root_format());
-            return member.ask_peer(leader.node, SHARD, &ShardCommand { group, command, format }, within).await;
-        }
-
-        let shard = member.group(group)?;
-        shard.adopt_format(member.root_format())?;
-        Ok(shard.propose(None, command, AckMode::Majority, Instant::now() + within).await?.outcome)
+        let request = ShardCommand { group, command: command.clone(), format: TrailingField(member.root_format()) };
+        member.call_bounded(leader.node, SHARD, &request, within).await
     };
     member.router().at_leader(group, ATTEMPT_TIMEOUT, deadline, propose).await.map_err(|error| {
         tracing::info!(%group, %error, "timed out sending a command to a shard");

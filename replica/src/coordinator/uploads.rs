@@ -10,22 +10,12 @@ use holdfast_cluster::membership::NodeLink;
 use holdfast_wire::bucket::AckMode;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BucketId, GroupId};
-use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::{ATTEMPT_TIMEOUT, Coordinator};
 use crate::index::command::{Command, CommandOutcome};
 use crate::member::Member;
-
-/// The path that takes an [`AbortBatch`] and returns the result of [`abort_batch`].
-pub const ABORT_BATCH: &str = "/shard/abort-uploads";
-
-/// A request to a shard's leader.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AbortBatch {
-    group: GroupId,
-    bucket: BucketId,
-}
+use crate::protocol::{ABORT_BATCH, AbortBatch};
 
 /// Aborts uploads until no shard has many left. The bucket must be frozen and empty in every shard, because otherwise
 /// its deletion could still be cancelled.
@@ -46,12 +36,7 @@ pub(super) async fn abort_most(
 }
 
 async fn ask_leader(member: &Member, batch: AbortBatch, deadline: Instant) -> Result<bool, CallError> {
-    let ask = |leader: Arc<NodeLink>, within| async move {
-        match leader.local {
-            true => abort_batch(member, batch).await,
-            false => member.ask_peer(leader.node, ABORT_BATCH, &batch, within).await,
-        }
-    };
+    let ask = |leader: Arc<NodeLink>, within| member.call(leader.node, ABORT_BATCH, &batch, within);
     let aborted = member.router().at_leader(batch.group, ATTEMPT_TIMEOUT, deadline, ask).await;
     // The bucket stays frozen, and the `root` worker resumes its deletion.
     aborted.map_err(|error| CallError::Unknown { reason: format!("group {}: {error}", batch.group) })

@@ -17,12 +17,12 @@ use holdfast_wire::request::Write;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::Custody;
-use super::fetch::BlobQuery;
 use super::holders::held_by;
 use super::report;
-use super::share::{self, HOLDS_SHARE};
+use super::share;
 use crate::group::RaftGroup;
 use crate::index::{IndexError, IndexReader};
+use crate::protocol::{BlobQuery, HOLDS_SHARE};
 
 /// How many blobs are checked concurrently on one voter.
 const CONCURRENCY: usize = 16;
@@ -143,11 +143,7 @@ async fn has_share(custody: &Custody, group: &RaftGroup, voter: NodeId, blob: Bl
     if coding.coded.is_empty() || !share::is_coded(group, blob) {
         return held_by(custody, voter, ask, TIMEOUT).await.is_some();
     }
-    let held = match voter == custody.member.id() {
-        true => share::holds(custody, ask).await,
-        false => custody.member.ask_peer(voter, HOLDS_SHARE, &ask, TIMEOUT).await,
-    };
-    held.unwrap_or(false)
+    custody.member.call(voter, HOLDS_SHARE, &ask, TIMEOUT).await.unwrap_or(false)
 }
 
 async fn until_proven(

@@ -17,10 +17,11 @@ use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::split::Split;
 use parking_lot::Mutex;
 
-use super::intact::{self, FileQuery};
+use super::intact;
 use super::{Custody, ProofError, share};
 use crate::blob::BlobForm;
 use crate::group::RaftGroup;
+use crate::protocol::FileQuery;
 
 /// Blobs that are linked in one step.
 const PAGE: usize = 1000;

@@ -3,25 +3,13 @@
 use std::sync::atomic::Ordering;
 
 use holdfast_wire::error::CallError;
-use holdfast_wire::id::{BlobId, GroupId, NodeId};
+use holdfast_wire::id::NodeId;
 use holdfast_wire::transport::PeerTarget;
-use serde::{Deserialize, Serialize};
 
 use super::Custody;
 use crate::blob::peer::{self as blob_peer, FetchError};
 use crate::blob::{BlobError, BlobForm};
-
-/// The path on which older releases check for an intact copy. It takes a [`BlobQuery`] and returns a `bool`.
-pub const INTACT_PATH: &str = "/blob/sound";
-/// As [`INTACT_PATH`] for shards that use erasure coding. It returns the form of an intact file, as `Option<BlobForm>`.
-pub const INTACT_FORM_PATH: &str = "/blob/intact-form";
-
-/// Identifies a blob in a request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct BlobQuery {
-    pub group: GroupId,
-    pub blob: BlobId,
-}
+use crate::protocol::BlobQuery;
 
 /// Fetches a blob that no entry references yet. Returns whether this node has it now.
 pub async fn pull(custody: &Custody, ask: BlobQuery) -> bool {
@@ -83,13 +71,13 @@ pub fn sources(custody: &Custody, BlobQuery { group, blob }: BlobQuery) -> Vec<P
     sources
 }
 
-/// Handles [`INTACT_PATH`]. A fragment counts too: a node that asks this way lags, and must not take the blob for lost.
+/// Handles [`INTACT`](crate::protocol::INTACT). A fragment counts too: a node that asks this way lags, and must not take the blob for lost.
 pub async fn has_intact_copy(custody: &Custody, ask: BlobQuery) -> Result<bool, CallError> {
     holdfast_wire::needed_for_protocol!(5);
     Ok(intact_form(custody, ask).await?.is_some())
 }
 
-/// Handles [`INTACT_FORM_PATH`].
+/// Handles [`INTACT_FORM`](crate::protocol::INTACT_FORM).
 pub async fn intact_form(
     custody: &Custody,
     BlobQuery { group, blob }: BlobQuery,

@@ -23,11 +23,12 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::report::{self, CustodyReports};
-use super::verification::{self, Demand};
+use super::verification;
 use super::{Custody, missing};
 use crate::group::RaftGroup;
 use crate::group::quorum::is_quorum;
 use crate::index::IndexError;
+use crate::protocol::Demand;
 use crate::raft::types::{LeaderId, LogId};
 
 /// How long one request waits for the voters to catch up.

@@ -7,21 +7,12 @@ use futures::future::join_all;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::race::Race;
-use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::Custody;
-use super::fetch::{self, BlobQuery};
 use crate::blob::{BlobForm, HeldBlob};
 use crate::group::quorum::{self, is_quorum};
-
-/// The RPC path for checking whether a node holds a blob. It takes a [`BlobQuery`] and returns the blob's length as
-/// `Option<u64>`.
-pub const HOLDS: &str = "/blob/holds";
-/// As [`HOLDS`] for shards that have seats. It returns a copy or a fragment, as `Option<HeldBlob>`.
-pub const HOLDS_FORM: &str = "/blob/holds-form";
-/// The RPC path for making a node fetch a blob that no entry references yet. It takes a [`BlobQuery`] and returns a
-/// `bool`, whether the node now has the blob.
-pub const PULL: &str = "/blob/pull";
+use crate::protocol::{BlobQuery, HOLDS, HOLDS_FORM, PULL};
 
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// Busy disks lengthen a count up to this time, which the pin of the first holder outlasts.
@@ -41,11 +32,7 @@ pub async fn holds(custody: &Custody, BlobQuery { group, blob }: BlobQuery) -> R
 
 /// The length of a node's copy; `None` if it has none or does not answer.
 pub async fn held_by(custody: &Custody, node: NodeId, blob: BlobQuery, within: Duration) -> Option<u64> {
-    let held = match node == custody.member.id() {
-        true => holds(custody, blob).await,
-        false => custody.member.ask_peer(node, HOLDS, &blob, within).await,
-    };
-    held.ok().flatten()
+    custody.member.call(node, HOLDS, &blob, within).await.ok().flatten()
 }
 
 /// Handles [`HOLDS_FORM`]. The blob is pinned, as for [`holds`].
@@ -73,10 +60,7 @@ async fn form_held_by(
     blob: BlobQuery,
     within: Duration,
 ) -> Result<Option<HeldBlob>, CallError> {
-    match node == custody.member.id() {
-        true => holds_form(custody, blob).await,
-        false => custody.member.ask_peer(node, HOLDS_FORM, &blob, within).await,
-    }
+    custody.member.call(node, HOLDS_FORM, &blob, within).await
 }
 
 /// The voters that the map gives a group, if they are not its voters yet.
@@ -177,13 +161,7 @@ pub async fn count(
 pub async fn pull(custody: &Custody, blob: BlobQuery, nodes: &[NodeId], deadline: Instant) -> bool {
     let within = deadline.saturating_duration_since(Instant::now());
     let pulls = nodes.iter().map(|&node| async move {
-        match node == custody.member.id() {
-            true => timeout_at(deadline, fetch::pull(custody, blob)).await.unwrap_or(false),
-            false => {
-                custody.member.peer(node).is_some()
-                    && custody.member.ask_peer(node, PULL, &blob, within).await.unwrap_or(false)
-            }
-        }
+        custody.member.is_alive(node) && custody.member.call_bounded(node, PULL, &blob, within).await == Ok(true)
     });
     join_all(pulls).await.contains(&true)
 }

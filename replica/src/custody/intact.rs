@@ -4,9 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use holdfast_wire::error::CallError;
-use holdfast_wire::id::{BlobId, GroupId, NodeId};
-use holdfast_wire::placement::HashRange;
-use serde::{Deserialize, Serialize};
+use holdfast_wire::id::{BlobId, NodeId};
 use tokio::time::{Instant, timeout_at};
 
 use super::Custody;
@@ -15,9 +13,7 @@ use crate::blob::BlobForm;
 use crate::file::exhaustion::retry_async;
 use crate::group::RaftGroup;
 use crate::index::{BlobRow, IndexError};
-
-/// The RPC path that takes a [`FileQuery`] and returns [`IntactFiles`].
-pub const CHECK_FILES: &str = "/blob/check";
+use crate::protocol::{CHECK_FILES, FileQuery, IntactFiles};
 
 const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -28,23 +24,6 @@ pub enum FileVerdict {
     Missing,
     /// It fails its checksums, cannot be read, or is not the file that is called for.
     Corrupt,
-}
-
-/// Asks a member to read its files of some blobs.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct FileQuery {
-    pub group: GroupId,
-    pub blobs: Vec<BlobId>,
-    /// The member stops reading after this time.
-    pub read_time: Duration,
-}
-
-/// The response to a [`FileQuery`], according to the committed state.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct IntactFiles {
-    pub range: Option<HashRange>,
-    /// The queried blobs that the shard references. Each has a form if the member votes, and has verified its share.
-    pub referenced: BTreeMap<BlobId, Option<BlobForm>>,
 }
 
 /// Reads this node's file of a referenced blob. If it is bad, the group is not reported as whole from then on until it
@@ -101,7 +80,7 @@ async fn is_misfit(custody: &Custody, group: &RaftGroup, blob: BlobId) -> Result
 
 /// Sends a query to another member.
 pub async fn ask(custody: &Custody, member: NodeId, query: &FileQuery) -> Result<IntactFiles, CallError> {
-    custody.member.ask_peer(member, CHECK_FILES, query, query.read_time + 2 * READ_INDEX_TIMEOUT).await
+    custody.member.call(member, CHECK_FILES, query, query.read_time + 2 * READ_INDEX_TIMEOUT).await
 }
 
 /// Handles [`CHECK_FILES`].

@@ -9,37 +9,18 @@ use futures::future::try_join_all;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, NodeId};
 use holdfast_wire::race::Race;
-use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout};
 
-use super::fetch::{BlobQuery, INTACT_FORM_PATH};
 use super::{Custody, share};
-use crate::blob::BlobForm;
 use crate::group::RaftGroup;
 use crate::group::quorum::is_quorum;
-
-/// The RPC path that takes a [`Probe`], and returns a [`ProbedFile`].
-pub const PROBE: &str = "/blob/probe";
+use crate::protocol::{BlobQuery, INTACT_FORM, PROBE, Probe, ProbedFile};
 
 /// How long a member has to respond, in addition to the time for reading.
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// Reading a blob of this size costs little more than opening it.
 const ALWAYS_READ_BYTES: u64 = 1 << 20;
 const CONCURRENCY: usize = 16;
-
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub struct Probe {
-    file: BlobQuery,
-    read_time: Duration,
-    must_read: bool,
-}
-
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub enum ProbedFile {
-    Usable(BlobForm),
-    Unusable,
-    BeingRead,
-}
 
 /// The blobs that the responding members can neither supply nor rebuild; `None` while they are still reading. Fails if
 /// those members are no majority.
@@ -110,10 +91,10 @@ async fn is_readable(
 async fn ask(custody: &Custody, node: NodeId, probe: Probe) -> Result<(NodeId, ProbedFile), CallError> {
     holdfast_wire::needed_for_protocol!(5);
     let within = probe.read_time + TIMEOUT;
-    let probed = match custody.member.ask_peer(node, PROBE, &probe, within).await {
+    let probed = match custody.member.call(node, PROBE, &probe, within).await {
         // Release 0.3.0 can only read the whole file.
-        Err(CallError::Malformed { .. }) => {
-            let form: Option<BlobForm> = custody.member.ask_peer(node, INTACT_FORM_PATH, &probe.file, within).await?;
+        Err(CallError::OlderPeer { .. }) => {
+            let form = custody.member.call(node, INTACT_FORM, &probe.file, within).await?;
             form.map_or(ProbedFile::Unusable, ProbedFile::Usable)
         }
         response => response?,

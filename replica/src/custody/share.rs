@@ -9,15 +9,11 @@ use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::planted::PlantedBug;
 
 use super::Custody;
-use super::fetch::BlobQuery;
 use crate::blob::BlobForm;
 use crate::file::exhaustion::retry_async;
 use crate::group::RaftGroup;
 use crate::index::{BlobRow, IndexError};
-
-/// The RPC path for checking whether a member has its share of a referenced blob on disk. It takes a [`BlobQuery`] and
-/// returns a `bool`.
-pub const HOLDS_SHARE: &str = "/blob/share";
+use crate::protocol::BlobQuery;
 
 /// What a member's disk has of a referenced blob.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -96,7 +92,7 @@ pub async fn look_up(
     Ok(Some((row, inspect(custody, group.id(), blob, row, custody.seat_in(group)).await)))
 }
 
-/// Handles [`HOLDS_SHARE`].
+/// Handles [`HOLDS_SHARE`](crate::protocol::HOLDS_SHARE).
 pub async fn holds(custody: &Custody, BlobQuery { group, blob }: BlobQuery) -> Result<bool, CallError> {
     let found = look_up(custody, &*custody.member.group(group)?, blob).await.map_err(CallError::unavailable)?;
     Ok(matches!(found, Some((_, ShareState::Held))) && !custody.blobs.is_damaged(group, blob))

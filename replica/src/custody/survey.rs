@@ -15,16 +15,13 @@ use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, NodeId};
 use tokio::time::Instant;
 
-use super::fetch::BlobQuery;
 use super::pending::spot_check;
 use super::wanted::RepairOutcome;
 use super::{Custody, share};
 use crate::blob::{BlobFileState, BlobForm, verbatim};
 use crate::group::RaftGroup;
 use crate::group::quorum::is_quorum;
-
-/// The RPC path for examining a node's file of a blob. It takes a [`BlobQuery`] and returns a [`BlobFileState`].
-pub const EXAMINE: &str = "/blob/examine";
+use crate::protocol::{BlobQuery, EXAMINE};
 
 /// The timeout of a request is this, plus the time to read the blob at [`READ_RATE`].
 const EXAMINE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -117,14 +114,8 @@ async fn survey(custody: &Custody, group: &RaftGroup, query: BlobQuery, timeout:
     }
     let mut survey = BlobSurvey::default();
     for node in nodes {
-        let file = match node == member.id() {
-            true => examine(custody, query).await,
-            false => {
-                let timeout = if is_listed(node) { timeout } else { REMOVED_TIMEOUT };
-                member.ask_peer(node, EXAMINE, &query, timeout).await
-            }
-        };
-        match file {
+        let timeout = if is_listed(node) { timeout } else { REMOVED_TIMEOUT };
+        match member.call(node, EXAMINE, &query, timeout).await {
             Ok(file) => drop(survey.0.insert(node, file)),
             // A node that sends heartbeats is not down, so the next attempt may get its response.
             Err(_) if is_listed(node) => return None,

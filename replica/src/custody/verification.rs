@@ -12,15 +12,12 @@ use holdfast_wire::error::CallError;
 use holdfast_wire::handover::{Requester, Unverified};
 use holdfast_wire::id::{GroupId, NodeId};
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
 use super::Custody;
-use super::report::{self, CustodyReport};
-
-/// The RPC path that takes a [`Demand`] and returns a [`VerifiedReport`].
-pub const VERIFY: &str = "/custody/verify";
+use super::report;
+use crate::protocol::{Demand, VERIFY, VerifiedReport};
 
 /// How long a request waits for the reading to end.
 const WAIT: Duration = Duration::from_millis(500);
@@ -33,19 +30,6 @@ const IDLE_MIN: Duration = Duration::from_secs(90);
 const COMMAND_IDLE_FACTOR: u32 = 1000;
 /// A result that is older than this is no longer renewed for a node that is about to delete.
 const AGE_MAX: Duration = Duration::from_secs(24 * 3600);
-
-/// Identifies one handover.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Demand {
-    pub group: GroupId,
-    /// The log index of the group's membership.
-    pub membership: u64,
-    pub leaving: NodeId,
-    pub requester: Requester,
-}
-
-/// A member's report that includes all findings of its verification, or why there is none.
-pub type VerifiedReport = Result<CustodyReport, Unverified>;
 
 /// One reading of a group. It also serves the demands for the same membership that arrive while it runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -162,10 +146,7 @@ impl Verifications {
 
 /// Demands a verification of a member, which may be this node. Returns `None` if it does not respond.
 pub(super) async fn ask(custody: &Custody, member: NodeId, demand: Demand) -> Option<VerifiedReport> {
-    if member == custody.member.id() {
-        return respond(custody, demand).await.ok();
-    }
-    custody.member.ask_peer(member, VERIFY, &demand, TIMEOUT).await.ok()
+    custody.member.call(member, VERIFY, &demand, TIMEOUT).await.ok()
 }
 
 /// Handles [`VERIFY`].

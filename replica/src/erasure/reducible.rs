@@ -16,7 +16,8 @@ use tokio::time::Instant;
 use super::Erasure;
 use super::replace::ClaimedShare;
 use crate::blob::BlobForm;
-use crate::custody::intact::{self, FileQuery};
+use crate::custody::intact;
+use crate::protocol::FileQuery;
 
 /// A confirmation is valid for this time, or for [`VALIDITY_FACTOR`] times as long as it took if that is longer.
 const VALIDITY_MIN: Duration = Duration::from_secs(30);

@@ -16,7 +16,6 @@ use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use holdfast_wire::race::Race;
 use holdfast_wire::transport::{Client, PeerTarget};
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
@@ -25,15 +24,12 @@ use tokio_util::task::AbortOnDropHandle;
 use super::{Erasure, assemble};
 use crate::blob::peer::FetchError;
 use crate::blob::{BlobClaim, BlobError, BlobForm, BlobProgress, BlobStore};
-use crate::custody::fetch::{self, BlobQuery};
+use crate::custody::fetch;
 use crate::custody::unreduced::UnreducedCopies;
 use crate::custody::{Custody, holders, share};
 use crate::group::quorum::is_quorum;
 use crate::member::Member;
-
-/// The RPC path that takes a [`RestoreRequest`] and returns a `bool`, whether the node now has a synced copy. It
-/// fails with [`CallError::NoSpace`] if the copy does not fit on the node's disk.
-pub const RESTORE: &str = "/blob/restore";
+use crate::protocol::{BlobQuery, RESTORE, RestoreRequest};
 
 /// The number of blobs that a node assembles at a time.
 const PARALLEL: usize = 8;
@@ -46,12 +42,6 @@ const CLAIM_INTERVAL: Duration = Duration::from_millis(50);
 /// Well below the duration of a pin.
 const PIN_INTERVAL: Duration = Duration::from_secs(5);
 const PIN_TIMEOUT: Duration = Duration::from_secs(1);
-
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub struct RestoreRequest {
-    blob: BlobQuery,
-    len: u64,
-}
 
 /// The copies that this node is restoring. They outlive the requests, so that a retry finds them further along.
 pub(super) struct Restorations {
@@ -95,13 +85,10 @@ pub async fn copies(
     let (request, began) = (RestoreRequest { blob, len }, Instant::now());
     let within = deadline.saturating_duration_since(began);
     let ask = |node: NodeId| async move {
-        let restored: Result<bool, CallError> = match node == custody.member.id() {
-            true => timeout_at(deadline, respond(erasure, request)).await.unwrap_or(Ok(false)),
-            false => tokio::select! {
-                biased;
-                response = custody.member.ask_peer(node, RESTORE, &request, within) => response,
-                () = custody.member.until_down(node) => Ok(false),
-            },
+        let restored = tokio::select! {
+            biased;
+            response = custody.member.call_bounded(node, RESTORE, &request, within) => response,
+            () = custody.member.until_down(node), if node != custody.member.id() => Ok(false),
         };
         (node, restored)
     };

@@ -13,7 +13,7 @@ use holdfast_wire::erasure::{CodingWait, Seat, ShardCoding, VOTERS_MAX};
 use holdfast_wire::id::NodeId;
 use holdfast_wire::planted::PlantedBug;
 
-use crate::custody::report::CustodyReport;
+use crate::protocol::CustodyReport;
 
 /// Why the voters cannot become `wanted`, if they cannot. The shard then keeps its voters until it has no seats.
 pub fn refusal(coding: &ShardCoding, voters: &BTreeSet<NodeId>, wanted: &BTreeSet<NodeId>) -> Option<CodingWait> {

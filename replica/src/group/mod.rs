@@ -44,11 +44,11 @@ use crate::index::engine::EngineOutage;
 use crate::index::{Index, IndexError};
 use crate::log::GroupLog;
 use crate::position::Position;
+use crate::protocol::{RoundQuery, RoundResponse};
 use crate::raft::arrivals::AppendArrivals;
 use crate::raft::commit_tracker::CommitTracker;
 use crate::raft::early::EarlyAcks;
 use crate::raft::machine::Raft;
-use crate::raft::message::{RoundQuery, RoundResponse};
 use crate::raft::read_ahead::ReadAhead;
 use crate::raft::types::{ballot, position};
 

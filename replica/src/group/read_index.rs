@@ -28,9 +28,9 @@ use super::round::{ReadRounds, SLOW_THRESHOLD};
 use super::timers::RaftTimers;
 use crate::log::GroupLog;
 use crate::position::Position;
+use crate::protocol::{Extent, RoundQuery, RoundResponse};
 use crate::raft::commit_tracker::CommitTracker;
 use crate::raft::machine::Raft;
-use crate::raft::message::{Extent, RoundQuery, RoundResponse};
 use crate::raft::types::{StoredMembership, position};
 
 /// Obtains read indexes for one group.

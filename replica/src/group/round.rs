@@ -7,9 +7,8 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use holdfast_wire::id::{GroupId, NodeId};
-use holdfast_wire::transport::{Client, decode, encode};
+use holdfast_wire::transport::Client;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};
@@ -18,7 +17,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::gather::gather;
 use crate::log::GroupLog;
 use crate::peers::Peers;
-use crate::raft::message::{ROUND, RoundQuery, RoundRequest, RoundResponse};
+use crate::protocol::{ROUND, RoundQuery, RoundRequest, RoundResponse};
 
 /// A node that takes longer than this for a round counts as slow, and is queried last where there is a choice.
 pub const SLOW_THRESHOLD: Duration = Duration::from_millis(20);
@@ -140,7 +139,6 @@ async fn put(
 ) -> Option<HashMap<GroupId, RoundResponse>> {
     let target = peers.target(node)?;
     let ask = RoundRequest { from: own, questions };
-    let (head, _) = client.ask(&target, ROUND, encode(&ask), Bytes::new(), within).await.ok()?;
-    let answers: Vec<RoundResponse> = decode(&head).ok()?;
+    let answers = client.call(&target, ROUND, &ask, within).await.ok()?;
     Some(ask.questions.iter().map(|question| question.group).zip(answers).collect())
 }

@@ -9,7 +9,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::{Instant, timeout_at};
 
 use super::{LEAD_MAX, RaftGroup, stopped};
-use crate::raft::message::LeadershipTransfer;
+use crate::protocol::LeadershipTransfer;
 use crate::raft::types::ballot;
 
 /// A successor syncs up to two batches of entries and its vote, and then a voter syncs. Each may wait for another sync.

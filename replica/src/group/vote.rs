@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 
 use super::RaftGroup;
 use crate::position::Ballot;
-use crate::raft::message::{VoteQuery, VoteReply};
+use crate::protocol::{VoteQuery, VoteReply};
 use crate::raft::types::ballot;
 
 /// The votes that are being decided. One that has passed the check of the lease must prevent the lease's renewal.

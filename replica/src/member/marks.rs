@@ -14,9 +14,6 @@ use super::Member;
 use crate::group::RaftGroup;
 use crate::raft::types;
 
-/// The path of a node's request for the marks that a peer has seen of it. The head is its [`NodeId`].
-pub const MARKS: &str = "/marks";
-
 /// The marks of each peer.
 #[derive(Default)]
 pub struct PeerMarks(Mutex<BTreeMap<NodeId, SeenMarks>>);
@@ -36,7 +33,7 @@ impl SeenMarks {
 }
 
 impl PeerMarks {
-    /// Handles [`MARKS`].
+    /// Handles [`MARKS`](crate::protocol::MARKS).
     pub fn of(&self, member: &Member, node: NodeId) -> Vec<DurableMark> {
         self.collect(member);
         self.0.lock().get(&node).map(|seen| seen.highest.values().copied().collect()).unwrap_or_default()

@@ -5,18 +5,19 @@ mod groups;
 mod health;
 pub mod marks;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use bytes::Bytes;
+use futures::future::BoxFuture;
 use holdfast_cluster::membership::MembershipView;
 use holdfast_cluster::membership::time::{ClusterClock, ClusterTime};
 use holdfast_cluster::router::Router;
+use holdfast_wire::endpoint::{Endpoint, PeerResponse};
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::{Heartbeat, Layout, NodeInfo};
 use holdfast_wire::id::{ClusterId, GroupId, NodeId};
 use holdfast_wire::transport::Client;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -27,6 +28,9 @@ use crate::watchdog::DiskWatchdog;
 pub use divergence::Divergence;
 pub use groups::Groups;
 pub use health::{NodeHealth, VANISHED_FILE};
+
+/// Serves a path with a head. It returns `None` once the node has stopped.
+pub type OwnHandler = Box<dyn Fn(&str, Bytes) -> Option<BoxFuture<'static, PeerResponse>> + Send + Sync>;
 
 /// A node's identity, groups and view of the cluster.
 pub struct Member {
@@ -40,6 +44,7 @@ pub struct Member {
     peers: Peers,
     clock: Arc<ClusterClock>,
     health: Arc<NodeHealth>,
+    own_handler: OnceLock<OwnHandler>,
 }
 
 /// The arguments of [`Member::new`].
@@ -64,7 +69,8 @@ impl Member {
         peers.configure(&configured_peers);
         let clock = Arc::new(ClusterClock::new(router.membership().clone()));
         let (groups, layout) = (Groups::default(), watch::Sender::new(Arc::new(layout)));
-        Self { cluster, info, configured_peers, groups, layout, router, client, peers, clock, health }
+        let own_handler = OnceLock::new();
+        Self { cluster, info, configured_peers, groups, layout, router, client, peers, clock, health, own_handler }
     }
 
     pub fn id(&self) -> NodeId {
@@ -190,15 +196,49 @@ impl Member {
         own.or_else(|| Some(self.leading_peer(group)?.node.id))
     }
 
-    /// Sends a peer request to another node and decodes its response.
-    pub async fn ask_peer<Q: Serialize, A: DeserializeOwned>(
+    /// Whether `node` is this node, or another one that is alive.
+    pub fn is_alive(&self, node: NodeId) -> bool {
+        node == self.id() || self.peer(node).is_some()
+    }
+
+    /// Sets what serves this node's calls to itself. The handlers need the member, so they are created after it.
+    pub fn serve_own_calls(&self, handler: OwnHandler) {
+        assert!(self.own_handler.set(handler).is_ok(), "a member has one handler");
+    }
+
+    /// Calls a node. This node serves its own calls directly and without the `timeout`, even if it refuses its peers.
+    pub async fn call<Q, A>(
         &self,
         node: NodeId,
-        path: &'static str,
+        endpoint: Endpoint<Q, A>,
         request: &Q,
         timeout: Duration,
     ) -> Result<A, CallError> {
-        let unknown = || CallError::Unreachable { reason: format!("the address of node {node} is not known") };
-        self.client.question(&self.peers.target(node).ok_or_else(unknown)?, path, request, timeout).await
+        if node != self.id() {
+            let unknown = || CallError::Unreachable { reason: format!("the address of node {node} is not known") };
+            return self.client.call(&self.peers.target(node).ok_or_else(unknown)?, endpoint, request, timeout).await;
+        }
+
+        let head = (endpoint.request.encode)(request);
+        let serving = self.own_handler.get().and_then(|handler| handler(endpoint.route.path, head));
+        let (head, _) = serving.ok_or_else(|| CallError::unavailable("the node is not running"))?.await?;
+        (endpoint.response.decode)(&head)
+    }
+
+    /// Like [`call`](Self::call), but the `timeout` also ends a call to this node.
+    pub async fn call_bounded<Q, A>(
+        &self,
+        node: NodeId,
+        endpoint: Endpoint<Q, A>,
+        request: &Q,
+        timeout: Duration,
+    ) -> Result<A, CallError> {
+        let call = self.call(node, endpoint, request, timeout);
+        if node != self.id() {
+            return call.await;
+        }
+
+        let response = tokio::time::timeout(timeout, call).await;
+        response.map_err(|_| CallError::Unknown { reason: format!("timed out after {timeout:?}") })?
     }
 }

@@ -22,7 +22,7 @@ use holdfast_wire::placement::{GroupPlacement, HashRange, ShardMap};
 use holdfast_wire::request::{JoinReport, Request, Response, RootRequest, TrailingField};
 use holdfast_wire::seam::Random;
 use holdfast_wire::service::{Body, Service};
-use holdfast_wire::transport::{Client, PeerTarget, RemoteReplica, decode, encode};
+use holdfast_wire::transport::{Client, PeerTarget, RemoteReplica, encode};
 use tokio::time::{Instant, timeout};
 
 use super::NodeConfig;
@@ -30,14 +30,8 @@ use super::identity::{IdentityError, InitialLayout, NodeIdentity};
 use super::stamp::{BootstrapOffer, Hello, IdentityStamp};
 use crate::coordinator::join::{needed_removed_voter, without_quorum};
 use crate::file::Files;
+use crate::node::protocol::{BEGIN, BOOTSTRAP, HELLO};
 use crate::plan::first;
-
-/// The path of a [`Hello`].
-pub const HELLO: &str = "/hello";
-/// The RPC path on which the bootstrapping node sends a [`BootstrapOffer`].
-pub const BOOTSTRAP_PATH: &str = "/found";
-/// The RPC path on which the bootstrapping node announces that every node has stored its identity.
-pub const BEGIN: &str = "/begin";
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout of a join. The root leader may have to query every shard before it responds.
@@ -130,8 +124,7 @@ pub async fn settle(
 
 pub(super) async fn ask_hello(client: &Client, address: &str) -> Result<Hello, CallError> {
     let target = PeerTarget { address: address.to_owned(), cluster: None, node: None };
-    let (head, _) = client.exchange(&target, HELLO, Bytes::new(), Body::empty(), REQUEST_TIMEOUT).await?;
-    decode(&head)
+    client.call_dedicated(&target, HELLO, &(), REQUEST_TIMEOUT).await
 }
 
 /// What a node without an identity does next.
@@ -268,7 +261,7 @@ async fn finish_bootstrap(
         let identity = NodeIdentity { node: node.id, name: node.name.clone(), ..identity.clone() };
         let offer = BootstrapOffer { identity, format: TrailingField(Some(stamp.format.founding())) };
         let target = PeerTarget { address: node.address.clone(), cluster: None, node: None };
-        async move { client.exchange(&target, BOOTSTRAP_PATH, encode(&offer), Body::empty(), REQUEST_TIMEOUT).await }
+        async move { client.call_dedicated(&target, BOOTSTRAP, &offer, REQUEST_TIMEOUT).await }
     });
     for (node, answer) in others.iter().zip(futures::future::join_all(offers).await) {
         if let Err(error) = answer {
@@ -283,7 +276,7 @@ async fn finish_bootstrap(
     // Nodes that miss this message find out by polling.
     let begins = others.iter().map(|node| {
         let target = PeerTarget { address: node.address.clone(), cluster: Some(identity.cluster), node: Some(node.id) };
-        async move { client.exchange(&target, BEGIN, Bytes::new(), Body::empty(), REQUEST_TIMEOUT).await }
+        async move { client.call_dedicated(&target, BEGIN, &(), REQUEST_TIMEOUT).await }
     });
     futures::future::join_all(begins).await;
     Ok(())
@@ -378,7 +371,7 @@ mod tests {
 
     impl PeerHandler for Founder {
         fn handle(&self, path: &str, _: Bytes, _: Body) -> BoxFuture<'static, Result<(Bytes, Body), CallError>> {
-            assert_eq!(path, HELLO, "a founding node asks for nothing else");
+            assert_eq!(path, HELLO.route.path, "a founding node asks for nothing else");
             let offer = BootstrapOffer { identity: self.offer.clone(), format: Default::default() };
             self.other.found(offer).expect("it is fresh");
             let hello = Hello {

@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use holdfast_fragments::protocol::{FRAGMENT, READ, READ_VERBATIM};
 use holdfast_wire::error::CallError;
 use holdfast_wire::handshake::PeerIdentity;
 use holdfast_wire::heartbeat::{CLOCK_UNKNOWN, Heartbeat, NodeInfo};
@@ -18,10 +19,9 @@ use super::NodeConfig;
 use super::blob_dir::BlobDirError;
 use super::host_factory::repeated;
 use crate::blob::{BlobStore, peer, verbatim};
-use crate::custody::fetch::BlobQuery;
-use crate::custody::survey::EXAMINE;
 use crate::erasure::assemble;
 use crate::file::Files;
+use crate::protocol::{BlobQuery, EXAMINE};
 
 pub(super) struct FormerDisk {
     blobs: BlobStore,
@@ -71,11 +71,11 @@ impl FormerDisk {
     /// Handles a request of a peer. No response lets the disk count as a copy or as a vote.
     pub async fn respond(self: Arc<Self>, path: String, head: Bytes) -> Result<(Bytes, Body), CallError> {
         match path.as_str() {
-            HEARTBEATS => Ok(serve_heartbeats(&head, repeated(self.heartbeat.clone()))),
-            peer::READ => peer::serve_read(&self.blobs, head).await,
-            verbatim::READ_VERBATIM => verbatim::serve(&self.blobs, head).await,
-            assemble::FRAGMENT => assemble::serve_fragment(&self.blobs, head).await,
-            EXAMINE => {
+            path if path == HEARTBEATS.path => Ok(serve_heartbeats(&head, repeated(self.heartbeat.clone()))),
+            path if READ.has_path(path) => peer::serve_read(&self.blobs, head).await,
+            path if READ_VERBATIM.has_path(path) => verbatim::serve(&self.blobs, head).await,
+            path if FRAGMENT.has_path(path) => assemble::serve_fragment(&self.blobs, head).await,
+            path if EXAMINE.has_path(path) => {
                 let BlobQuery { group, blob } = decode(&head)?;
                 Ok((encode(&self.blobs.examine(group, blob).await?), Body::empty()))
             }

@@ -13,6 +13,7 @@ mod host;
 mod host_factory;
 mod identity;
 mod log_start;
+pub mod protocol;
 mod replacement;
 mod restore;
 mod rollback;
@@ -31,8 +32,9 @@ use futures::future::BoxFuture;
 use futures::stream::{BoxStream, StreamExt};
 use holdfast_cluster::membership::Membership;
 use holdfast_cluster::router::{Router, RouterOptions};
+use holdfast_wire::endpoint::Route;
 use holdfast_wire::error::CallError;
-use holdfast_wire::fault::{FAULT, FaultResponse};
+use holdfast_wire::fault::{FaultCommand, FaultResponse};
 use holdfast_wire::feed::ShardFeeds;
 use holdfast_wire::handshake;
 use holdfast_wire::heartbeat::{GroupStatus, Heartbeat};
@@ -42,25 +44,25 @@ use holdfast_wire::seam::Seams;
 use holdfast_wire::service::{Body, Service, ServiceResponse};
 use holdfast_wire::split::SplitRequest;
 use holdfast_wire::transport::{
-    self, ANNOUNCE, AddressBook, Client, HEARTBEATS, IdentityProvider, PeerHandler, serve_heartbeats,
+    self, AddressBook, Client, HEARTBEATS, IdentityProvider, PeerHandler, serve_heartbeats,
 };
 use parking_lot::RwLock;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
+use self::protocol::{BEGIN, BOOTSTRAP, HELLO, RESTORE_PLAN};
 use crate::file::{self, Files};
 use crate::index::engine::Engine;
 use crate::log::{LogError, LogOptions};
 use crate::member::NodeHealth;
+use crate::protocol::{ANNOUNCE, FAULT, INVITE};
 use crate::watchdog::DiskWatchdog;
 
 pub use crate::custody::wanted::RepairLimits;
 pub use crate::format;
 pub use crate::member::VANISHED_FILE;
-pub use crate::task::invite::INVITE;
 pub use audit::SplitStep;
-pub use bootstrap::HELLO;
 pub use cluster_mismatch::ClusterMismatch;
 pub use config::{Bootstrap, NodeConfig};
 pub use host::NodeMetrics;
@@ -74,7 +76,6 @@ pub use salvage::{LostObject, RebuildPreview, Salvage, SalvageError, SurvivingDa
 pub use stamp::Hello;
 
 use blob_dir::{BlobDirError, BlobDirState};
-use bootstrap::{BEGIN, BOOTSTRAP_PATH};
 use faults::FaultInjector;
 use format::{Format, FormatError};
 use former_disk::FormerDisk;
@@ -436,25 +437,24 @@ impl NodeInner {
         payload: Body,
     ) -> BoxFuture<'static, Result<(Bytes, Body), CallError>> {
         let early = match path {
-            HELLO => Some(Ok(transport::encode(&self.stamp.hello()))),
-            BOOTSTRAP_PATH => {
-                Some(transport::decode(&head).and_then(|offer| self.stamp.found(offer)).map(|()| Bytes::new()))
-            }
-            ANNOUNCE => {
-                Some(transport::decode(&head).map(|request| transport::encode(&self.addresses.answer(request))))
-            }
-            restore::PLAN => Some(self.stamp.restore_plan().map(|plan| transport::encode(&plan))),
-            BEGIN => Some(self.stamp.begin().map(|()| Bytes::new())),
-            INVITE => Some(transport::decode(&head).map(|address| self.invited_by(address)).map(|()| Bytes::new())),
+            _ if HELLO.has_path(path) => Some(HELLO.respond_now(&head, |()| Ok(self.stamp.hello()))),
+            _ if BOOTSTRAP.has_path(path) => Some(BOOTSTRAP.respond_now(&head, |offer| self.stamp.found(offer))),
+            _ if BEGIN.has_path(path) => Some(BEGIN.respond_now(&head, |()| self.stamp.begin())),
+            _ if RESTORE_PLAN.has_path(path) => Some(RESTORE_PLAN.respond_now(&head, |()| self.stamp.restore_plan())),
+            _ if ANNOUNCE.has_path(path) => Some(ANNOUNCE.respond_now(&head, |hints| Ok(self.addresses.answer(hints)))),
+            _ if INVITE.has_path(path) => Some(INVITE.respond_now(&head, |address| {
+                self.invited_by(address);
+                Ok(())
+            })),
             _ => None,
         };
         if let Some(answer) = early {
-            return futures::future::ready(answer.map(|head| (head, Body::empty()))).boxed();
+            return futures::future::ready(answer).boxed();
         }
         if let Some(disk) = self.former_disk.clone() {
             return disk.respond(path.to_owned(), head).boxed();
         }
-        let host = if path == HEARTBEATS { self.host() } else { self.serving_host() };
+        let host = if path == HEARTBEATS.path { self.host() } else { self.serving_host() };
         match host {
             Ok(host) => crate::service::handle_peer(host.handler.clone(), path, head, payload),
             Err(error) => futures::future::ready(Err(error)).boxed(),
@@ -471,18 +471,14 @@ impl NodeInner {
 
     fn fault(&self, head: Bytes) -> BoxFuture<'static, Result<(Bytes, Body), CallError>> {
         let faults = self.faults.clone();
-        async move {
-            let order = transport::decode(&head)?;
-            let answer = match faults {
-                Some(faults) => faults.execute_fault_command(order).await?,
-                None => {
-                    tracing::warn!(?order, "refused a fault injection request: fault injection is disabled");
-                    FaultResponse::Refused
-                }
+        let execute = |order: FaultCommand| async move {
+            let Some(faults) = faults else {
+                tracing::warn!(?order, "refused a fault injection request: fault injection is disabled");
+                return Ok(FaultResponse::Refused);
             };
-            Ok((transport::encode(&answer), Body::empty()))
-        }
-        .boxed()
+            faults.execute_fault_command(order).await
+        };
+        FAULT.respond(head, execute).boxed()
     }
 }
 
@@ -510,12 +506,12 @@ impl Service for NodeInner {
 
     fn exchange(
         &self,
-        path: &'static str,
+        route: Route,
         head: Bytes,
         payload: Body,
         _within: Duration,
     ) -> BoxFuture<'static, Result<(Bytes, Body), CallError>> {
-        PeerHandler::handle(self, path, head, payload)
+        PeerHandler::handle(self, route.path, head, payload)
     }
 
     fn heartbeats(&self) -> BoxStream<'static, Heartbeat> {
@@ -534,14 +530,14 @@ impl Service for NodeInner {
 
 impl PeerHandler for NodeInner {
     fn handle(&self, path: &str, head: Bytes, payload: Body) -> BoxFuture<'static, Result<(Bytes, Body), CallError>> {
-        if path == FAULT {
+        if FAULT.has_path(path) {
             return self.fault(head);
         }
         let Some(faults) = &self.faults else { return self.answer_peer(path, head, payload) };
         match faults.life() {
             Ok(life) => until(life, self.answer_peer(path, head, payload)).boxed(),
             // A crashed node still reports its identity.
-            Err(_) if path == HEARTBEATS => {
+            Err(_) if path == HEARTBEATS.path => {
                 futures::future::ready(Ok(serve_heartbeats(&head, self.heartbeats()))).boxed()
             }
             Err(error) => futures::future::ready(Err(error)).boxed(),

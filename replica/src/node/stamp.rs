@@ -143,7 +143,7 @@ impl IdentityStamp {
         *self.restore.lock() = Some(stage);
     }
 
-    /// Handles [`PLAN`](super::restore::PLAN).
+    /// Handles [`RESTORE_PLAN`](super::RESTORE_PLAN).
     pub(super) fn restore_plan(&self) -> Result<Option<RestorePlan>, CallError> {
         RestorePlan::load(&*self.files, &self.data, &self.name).map_err(CallError::unavailable)
     }
@@ -233,7 +233,7 @@ impl IdentityStamp {
         Hello { name: self.name.clone(), cluster, begun, refusal, report, restore, newest_format }
     }
 
-    /// Handles [`BOOTSTRAP_PATH`](super::bootstrap::BOOTSTRAP_PATH) by accepting the identity if the node has none yet.
+    /// Handles [`BOOTSTRAP`](super::bootstrap::BOOTSTRAP) by accepting the identity if the node has none yet.
     /// Idempotent.
     pub fn found(&self, BootstrapOffer { identity: offered, format }: BootstrapOffer) -> Result<(), CallError> {
         let malformed = |reason: &str| CallError::Malformed { reason: reason.to_owned() };

@@ -11,12 +11,6 @@ use serde::{Deserialize, Serialize};
 use super::domains::{Locations, may_fail};
 use super::targets::{CopyPurpose, CopyTargets, PlanInput, SharedZones, VoterChanges, exchange};
 
-/// The path for sending the root leader a [`PlacementRequest`]. The response is a `Result<(), PlacementRefusal>`.
-pub const PLACE: &str = "/place";
-/// The path at which the root leader returns the lowest [`NodeId`] that it has not assigned. Releases before protocol
-/// version 6 refuse it.
-pub const NEXT_NODE_ID: &str = "/next-node-id";
-
 /// A command that decides where data lies.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PlacementChange {

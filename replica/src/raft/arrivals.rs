@@ -7,26 +7,8 @@ use std::sync::Arc;
 use futures::StreamExt;
 use holdfast_wire::service::Body;
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
 
-/// The path that takes a [`GroupId`](holdfast_wire::id::GroupId), and returns its [`AppendProgress`] if the node has it.
-pub const APPEND_PROGRESS: &str = "/raft/append-progress";
-
-/// What a follower has seen of its group's appends with entries.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AppendProgress {
-    /// The payload bytes that have arrived since the member started.
-    pub received: u64,
-    /// The number of appends that are complete, and wait for the disk.
-    storing: u32,
-}
-
-impl AppendProgress {
-    /// Whether nothing has arrived or was being stored since `earlier`.
-    pub fn is_idle_since(self, earlier: Self) -> bool {
-        self == earlier && self.storing == 0
-    }
-}
+use crate::protocol::AppendProgress;
 
 #[derive(Default)]
 pub struct AppendArrivals(Arc<Mutex<AppendProgress>>);

@@ -10,6 +10,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt};
+use holdfast_wire::endpoint::Endpoint;
 use holdfast_wire::error::CallError;
 use holdfast_wire::frame::Framer;
 use holdfast_wire::id::{GroupId, NodeId};
@@ -25,19 +26,17 @@ use openraft::raft::{
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use parking_lot::Mutex;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
 
-use super::arrivals::{APPEND_PROGRESS, AppendProgress};
 use super::commit_tracker::CommitTracker;
 use super::machine::SnapshotData;
-use super::message::{
-    APPEND, Append, Appended, LeadershipTransfer, SNAPSHOT, SnapshotHead, TRANSFER, VOTE, VoteQuery, VoteReply,
-};
 use super::piggyback::piggyback;
 use super::types::{self, Types, Vote};
 use crate::peers::Peers;
+use crate::protocol::{
+    APPEND, APPEND_PROGRESS, Append, AppendProgress, Appended, LeadershipTransfer, ROUND, RoundRequest, SNAPSHOT,
+    SnapshotHead, TRANSFER, VOTE, VoteQuery,
+};
 
 /// The lowest rate for which the timeout of an append allows, in bytes per second.
 const ENTRIES_RATE_MIN: u64 = 32 << 10;
@@ -129,20 +128,13 @@ impl MemberLink {
         self.network.peers.target(self.to).ok_or_else(unknown)
     }
 
-    async fn ask<Q: Serialize, A: DeserializeOwned>(
-        &self,
-        path: &'static str,
-        head: &Q,
-        payload: Bytes,
-        within: Duration,
-    ) -> Result<A, CallError> {
-        let (head, _) = self.network.client.ask(&self.target()?, path, encode(head), payload, within).await?;
-        decode(&head)
+    async fn ask<Q, A>(&self, endpoint: Endpoint<Q, A>, head: &Q, within: Duration) -> Result<A, CallError> {
+        self.network.client.call(&self.target()?, endpoint, head, within).await
     }
 
     /// Sends a small request that does not queue behind entries.
-    async fn ask_ahead<Q: Serialize, A: DeserializeOwned>(&self, path: &'static str, head: &Q) -> Result<A, CallError> {
-        self.network.heartbeat_client.question(&self.target()?, path, head, self.network.response_timeout).await
+    async fn ask_ahead<Q, A>(&self, endpoint: Endpoint<Q, A>, head: &Q) -> Result<A, CallError> {
+        self.network.heartbeat_client.call(&self.target()?, endpoint, head, self.network.response_timeout).await
     }
 
     /// Waits for [`PROBE_INTERVAL`], and queries the member. Release 0.3.0 responds, but reports nothing.
@@ -150,7 +142,10 @@ impl MemberLink {
         holdfast_wire::needed_for_protocol!(5);
         sleep(PROBE_INTERVAL).await;
         match self.ask_ahead(APPEND_PROGRESS, &self.network.group).await {
-            Err(CallError::Malformed { .. }) => Ok(None),
+            // Nothing was sent. A round without queries shows whether the member responds, and ignores its sender.
+            Err(CallError::OlderPeer { .. }) => {
+                self.ask_ahead(ROUND, &RoundRequest { from: self.to, questions: Vec::new() }).await.map(|_| None)
+            }
             reported => reported,
         }
     }
@@ -176,7 +171,7 @@ impl MemberLink {
         let is_shared = head.len() + payload.len() <= SHARED_MAX;
         let within = PROGRESS_TIMEOUT + Duration::from_secs(payload.len() as u64 / ENTRIES_RATE_MIN);
         let appended = async {
-            let (response, _) = self.network.client.ask(&self.target()?, APPEND, head, payload, within).await?;
+            let (response, _) = self.network.client.ask(&self.target()?, APPEND.route, head, payload, within).await?;
             decode(&response)
         };
         // The shared connection notices by itself that it is lost.
@@ -241,7 +236,7 @@ impl RaftNetworkV2<Types> for MemberLink {
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
         let head = VoteQuery::new(self.network.group, false, &request);
         let within = if PlantedBug::VoteTimesOut.is_planted() { Duration::from_millis(300) } else { option.hard_ttl() };
-        let answer: VoteReply = self.ask(VOTE, &head, Bytes::new(), within).await.map_err(rpc_error)?;
+        let answer = self.ask(VOTE, &head, within).await.map_err(rpc_error)?;
         Ok(answer.into())
     }
 
@@ -251,8 +246,7 @@ impl RaftNetworkV2<Types> for MemberLink {
         _option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
         let head = VoteQuery::new(self.network.group, true, &request);
-        let answer: VoteReply =
-            self.ask(VOTE, &head, Bytes::new(), self.network.response_timeout).await.map_err(rpc_error)?;
+        let answer = self.ask(VOTE, &head, self.network.response_timeout).await.map_err(rpc_error)?;
         Ok(answer.into())
     }
 
@@ -262,7 +256,7 @@ impl RaftNetworkV2<Types> for MemberLink {
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
         let head = LeadershipTransfer::new(self.network.group, &request);
-        let () = self.ask(TRANSFER, &head, Bytes::new(), option.hard_ttl()).await.map_err(rpc_error)?;
+        self.ask(TRANSFER, &head, option.hard_ttl()).await.map_err(rpc_error)?;
         Ok(Ok(()))
     }
 
@@ -316,7 +310,7 @@ impl RaftNetworkV2<Types> for MemberLink {
             let (head, _) = self
                 .network
                 .client
-                .exchange(&target, SNAPSHOT, encode(&head), Body::streamed(Framer::new(chunks)), SNAPSHOT_TIMEOUT)
+                .exchange(&target, SNAPSHOT.route, encode(&head), Body::streamed(Framer::new(chunks)), SNAPSHOT_TIMEOUT)
                 .await?;
             decode(&head)
         };

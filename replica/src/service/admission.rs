@@ -15,12 +15,12 @@ use tokio::time::Instant;
 
 use super::Handler;
 use crate::blob::BlobForm;
-use crate::custody::fetch::BlobQuery;
 use crate::custody::holders::{HolderCount, count, is_alive, is_healthy, next_voters, pull};
 use crate::erasure::direct::{self, DirectPlan};
 use crate::erasure::restore;
 use crate::group::quorum::is_quorum;
 use crate::group::{Holders, ProposalPermit, RaftGroup};
+use crate::protocol::BlobQuery;
 
 /// How often holders are counted for one write while the membership keeps changing.
 const ATTEMPTS: usize = 4;

@@ -27,13 +27,14 @@ use holdfast_wire::audit::RecentAuditEntries;
 use holdfast_wire::context::{self, SpanSide};
 use holdfast_wire::encryption::key_report::KeyReports;
 use holdfast_wire::encryption::sign_in::SignIns;
+use holdfast_wire::endpoint::Routes;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::GroupId;
 use holdfast_wire::request::{Request, Response};
 use holdfast_wire::service::{Body, ServiceResponse};
 use holdfast_wire::traffic::RecentTraffic;
 use parking_lot::Mutex;
-pub use peer::handle as handle_peer;
+pub use peer::{handle as handle_peer, routes, serve_own_calls};
 use tokio::time::Instant;
 
 use crate::coordinator::{self, Coordinator};
@@ -60,6 +61,7 @@ const TIMEOUT_MAX: Duration = Duration::from_secs(60);
 
 /// The parts of a node that requests use.
 pub struct Handler {
+    pub routes: Routes<Self>,
     pub member: Arc<Member>,
     pub health: Arc<NodeHealth>,
     pub log: Log,

@@ -13,8 +13,8 @@ use tokio::time::timeout;
 use super::Handler;
 use crate::custody::pending;
 use crate::position::Ballot;
+use crate::protocol::SnapshotHead;
 use crate::raft::machine::SnapshotData;
-use crate::raft::message::SnapshotHead;
 use crate::raft::types::{self, MemberSets, Types};
 
 /// The maximum size of a chunk of rows, in bytes.

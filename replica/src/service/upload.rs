@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use holdfast_fragments::direct::{CopyReason, Fallback, PlanRequest, is_codable};
 use holdfast_fragments::progress::NO_LIMIT;
 use holdfast_wire::error::CallError;
@@ -12,20 +11,17 @@ use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::request::Response;
 use holdfast_wire::service::Body;
-use holdfast_wire::transport::{RemoteReplica, encode};
+use holdfast_wire::transport::RemoteReplica;
 use tokio::time::Instant;
 
 use super::{Handler, admission, backstop};
 use crate::blob::fanout::{self, Fanout, FanoutFollower, FanoutOutcome, FollowerRole, UploadForm};
-use crate::custody::fetch::BlobQuery;
 use crate::custody::{holders, proof};
 use crate::erasure::direct::{self, DirectPlan};
 use crate::erasure::restore;
 use crate::group::{Holders, RaftGroup, quorum};
+use crate::protocol::{BlobQuery, RECLAIM};
 use crate::task::members::keeps_up;
-
-/// The path that takes a [`BlobQuery`] and deletes that blob unless an entry references it.
-pub const RECLAIM: &str = "/blob/reclaim";
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// After a longer upload the holders are counted again, because the pin of the first to finish may be about to expire.
@@ -197,10 +193,8 @@ pub async fn drop_blob(handler: &Handler, id: GroupId, blob: BlobId) -> Result<(
     let within = handler.member.view().with_queue_time(id, REQUEST_TIMEOUT);
     let asks =
         group.status().voters.into_iter().filter(|voter| *voter != handler.member.id()).map(|voter| async move {
-            let Some(target) = handler.member.peers().target(voter) else { return };
-            let head = encode(&BlobQuery { group: id, blob });
             // A copy that is not deleted now is later collected as an orphan.
-            let _ = handler.member.client().ask(&target, RECLAIM, head, Bytes::new(), within).await;
+            let _ = handler.member.call(voter, RECLAIM, &BlobQuery { group: id, blob }, within).await;
         });
     futures::future::join_all(asks).await;
     Ok(())

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use holdfast_wire::balance::{BALANCE, Balance, FIGURES, FailureDomain, NodeFigures, Pause};
+use holdfast_wire::balance::{Balance, FailureDomain, NodeFigures, Pause};
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::{Heartbeat, Layout};
 use holdfast_wire::id::{GroupId, NodeId};
@@ -19,6 +19,7 @@ use super::domains::KnownDomains;
 use super::split::Splitting;
 use crate::file::{self, Files};
 use crate::member::Member;
+use crate::protocol::{BALANCE, FIGURES};
 use crate::report::Reporter;
 
 /// The file in the data directory that holds the newest [`Pause`].
@@ -104,7 +105,7 @@ impl Balancing {
         let lacks_some = member.layout().nodes.iter().any(|node| !known.contains_key(&node.id));
         let may_lead = member.group(GroupId::ROOT).is_ok();
         let Some(leader) = member.leading_peer(GroupId::ROOT).filter(|_| lacks_some || may_lead) else { return };
-        match member.ask_peer::<_, Balance>(leader.node.id, BALANCE, &None::<bool>, TIMEOUT).await {
+        match member.call(leader.node.id, BALANCE, &None, TIMEOUT).await {
             Ok(balance) => {
                 // A leader of an earlier release knows no machines, so it only fills gaps.
                 holdfast_wire::needed_for_protocol!(5);
@@ -128,11 +129,7 @@ impl Balancing {
             false => member.peer(node.id),
         });
         let requests = alive.map(|heartbeat| async move {
-            let node = heartbeat.node.id;
-            if node == member.id() {
-                return Ok((heartbeat, self.reporter.figures(pause)));
-            }
-            let figures: Result<NodeFigures, _> = member.ask_peer(node, FIGURES, &pause, TIMEOUT).await;
+            let figures = member.call(heartbeat.node.id, FIGURES, &pause, TIMEOUT).await;
             figures.map(|figures| (heartbeat.clone(), figures)).map_err(|error| {
                 format!(
                     "{} (version {}) does not report its load: {error}",

@@ -14,9 +14,8 @@ use holdfast_wire::transport::PeerTarget;
 use tokio::time::Instant;
 
 use crate::member::Member;
+use crate::protocol::INVITE;
 
-/// The path of an invitation, whose head is the sender's peer address. Older releases refuse it as an unknown path.
-pub const INVITE: &str = "/invite";
 /// The interval between invitations, and their timeout.
 const INTERVAL: Duration = Duration::from_secs(1);
 
@@ -34,7 +33,7 @@ impl Worker for Inviter {
         let member = &self.0;
         let invitations = addresses(member).into_iter().map(|address| async move {
             let target = PeerTarget { address, cluster: Some(member.cluster()), node: None };
-            let sent = member.client().question::<_, ()>(&target, INVITE, &member.info().address, INTERVAL).await;
+            let sent = member.client().call(&target, INVITE, &member.info().address, INTERVAL).await;
             // This is expected while a node is down, so it does not count as an error of the worker.
             if let Err(error) = sent {
                 tracing::trace!(address = target.address, %error, "failed to deliver an invitation");

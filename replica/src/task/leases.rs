@@ -8,8 +8,8 @@ use futures::future::join_all;
 use holdfast_cluster::worker::{Activity, Next, Worker};
 use holdfast_wire::id::{BlobId, NodeId};
 
-use crate::blob::leases::LEASE;
 use crate::custody::Custody;
+use crate::protocol::LEASE;
 
 /// A new read gets its leases within this time and a timeout, which is less than the shortest grace period of garbage
 /// collection.
@@ -48,7 +48,7 @@ impl Worker for LeaseKeeper {
 }
 
 async fn lease(custody: &Custody, node: NodeId, blobs: Vec<BlobId>) {
-    if let Err(error) = custody.member.ask_peer::<_, ()>(node, LEASE, &blobs, TIMEOUT).await {
+    if let Err(error) = custody.member.call(node, LEASE, &blobs, TIMEOUT).await {
         tracing::debug!(%node, %error, "failed to lease the blobs of a read; will retry");
     }
 }

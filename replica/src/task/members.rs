@@ -18,11 +18,12 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
 use crate::custody::Custody;
-use crate::custody::report::{self, CustodyReport, CustodyReports};
+use crate::custody::report::{self, CustodyReports};
 use crate::erasure::recode::lead::GroupLead;
 use crate::erasure::{Erasure, recode, seats};
 use crate::group::{MemberFacts, RaftGroup};
 use crate::index::command::Command;
+use crate::protocol::CustodyReport;
 use crate::worker::GroupWorker;
 
 /// The timeout of one step. The next round resumes it.

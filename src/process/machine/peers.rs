@@ -12,7 +12,7 @@ use bytes::Bytes;
 use futures::future::join_all;
 use holdfast_cluster::membership::Dial;
 use holdfast_cluster::worker::{Activity, Next, Worker};
-use holdfast_replica::node::HELLO;
+use holdfast_replica::node::protocol::HELLO;
 use holdfast_wire::id::ClusterId;
 use holdfast_wire::service::Service;
 use holdfast_wire::transport::{Client, PeerTarget};
@@ -98,7 +98,7 @@ impl Worker for PeerResolver {
             cluster.ask_machine(&peer.address).await.filter(|report| report.name == peer.name)
         });
         let (reports, ()) =
-            tokio::join!(join_all(reports), call_new_nodes(&self.machine, &self.client, HELLO, Bytes::new()));
+            tokio::join!(join_all(reports), call_new_nodes(&self.machine, &self.client, HELLO.route, Bytes::new()));
         self.known.extend(reports.into_iter().flatten().map(|report| (report.name.clone(), report)));
         let nodes = Some(NodeList::new(&config.peers, &self.known));
         if *self.machine.nodes.borrow() != nodes {

@@ -9,14 +9,17 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all, select_ok};
-use holdfast_replica::node::{HELLO, Hello, INVITE};
+use holdfast_replica::node::Hello;
+use holdfast_replica::node::protocol::HELLO;
+use holdfast_replica::protocol::{ANNOUNCE, INVITE};
+use holdfast_wire::endpoint::Route;
 use holdfast_wire::error::CallError;
 use holdfast_wire::handshake::PeerIdentity;
 use holdfast_wire::id::ClusterId;
 use holdfast_wire::seam::{Accepted, Listener, SharedPort, UnroutedConnection};
 use holdfast_wire::service::Body;
 use holdfast_wire::transport::{
-    ANNOUNCE, AddressBook, Client, HEARTBEATS, IdentityProvider, PeerHandler, PeerTarget, WaitingRoom, decode, encode,
+    AddressBook, Client, HEARTBEATS, IdentityProvider, PeerHandler, PeerTarget, WaitingRoom, decode, encode,
 };
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinSet;
@@ -99,14 +102,14 @@ async fn pass(machine: &Machine, mut connection: UnroutedConnection) -> io::Resu
 
 /// Calls the nodes that have no identity in the name of the cluster that has called the machine, if one has. A node that
 /// an existing cluster has called never bootstraps another.
-pub async fn call_new_nodes(machine: &Machine, client: &Client, path: &'static str, head: Bytes) {
+pub async fn call_new_nodes(machine: &Machine, client: &Client, route: Route, head: Bytes) {
     let Some(cluster) = *machine.caller.lock() else { return };
     let calls = machine.slots.iter().filter(|slot| !slot.is_member()).map(|slot| {
         let target =
             PeerTarget { address: slot.address(&machine.config.peer_address), cluster: Some(cluster), node: None };
         let head = head.clone();
         // Both kinds of call are repeated.
-        async move { client.ask(&target, path, head, Bytes::new(), HELLO_TIMEOUT).await.is_ok() }
+        async move { client.ask(&target, route, head, Bytes::new(), HELLO_TIMEOUT).await.is_ok() }
     });
     join_all(calls).await;
 }
@@ -129,7 +132,7 @@ impl MachineHandler {
             async move {
                 let target = PeerTarget { address, cluster: None, node: None };
                 let (head, _) =
-                    self.client.ask(&target, HELLO, Bytes::new(), Bytes::new(), HELLO_TIMEOUT).await.ok()?;
+                    self.client.ask(&target, HELLO.route, Bytes::new(), Bytes::new(), HELLO_TIMEOUT).await.ok()?;
                 decode::<Hello>(&head).ok()?.begun.then_some(head)
             }
             .map(|hello| hello.ok_or(()))
@@ -148,12 +151,14 @@ impl MachineHandler {
 
     async fn respond(&self, path: &str, head: Bytes) -> Result<Bytes, CallError> {
         match path {
-            MACHINE => Ok(serde_json::to_vec(&self.machine.report()).expect("a report is always encodable").into()),
-            HELLO => self.hello().await,
-            INVITE => call_new_nodes(&self.machine, &self.client, INVITE, head).map(|()| Ok(Bytes::new())).await,
-            ANNOUNCE => Ok(encode(&self.addresses.answer(decode(&head)?))),
+            _ if MACHINE.has_path(path) => Ok((MACHINE.response.encode)(&self.machine.report())),
+            _ if HELLO.has_path(path) => self.hello().await,
+            _ if INVITE.has_path(path) => {
+                call_new_nodes(&self.machine, &self.client, INVITE.route, head).map(|()| Ok(Bytes::new())).await
+            }
+            _ if ANNOUNCE.has_path(path) => Ok(encode(&self.addresses.answer(decode(&head)?))),
             _ => {
-                if path == HEARTBEATS {
+                if path == HEARTBEATS.path {
                     self.machine.stop_servers.run_until_cancelled(sleep(HEARTBEATS_DELAY)).await;
                 }
                 Err(CallError::unavailable("this is the address of a machine, not of one of its nodes"))

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use clap::Args;
 use futures::future::join_all;
+use holdfast_replica::protocol::FORMAT_REPORT;
 use holdfast_wire::error::CallError;
-use holdfast_wire::format::{FORMAT_REPORT, FormatReport, NEWEST, PREVIOUS_BASELINE};
+use holdfast_wire::format::{FormatReport, NEWEST, PREVIOUS_BASELINE};
 use holdfast_wire::heartbeat::NodeInfo;
 use holdfast_wire::id::GroupId;
 use holdfast_wire::request::RootRequest;
@@ -120,7 +121,7 @@ pub fn known_format(cluster: &Cluster) -> u8 {
 
 /// Tells the nodes the cluster's committed format, and collects their reports.
 async fn ask_nodes<'a>(cluster: &Cluster, nodes: &'a [NodeInfo], cluster_format: u8) -> Vec<NodeReport<'a>> {
-    let calls = nodes.iter().map(|node| cluster.call_node(node.id, FORMAT_REPORT, &cluster_format, REPORT_TIMEOUT));
+    let calls = nodes.iter().map(|node| cluster.call(node.id, FORMAT_REPORT, &cluster_format, REPORT_TIMEOUT));
     nodes.iter().zip(join_all(calls).await).collect()
 }
 

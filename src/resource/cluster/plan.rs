@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_cluster::membership::NodeLink;
-use holdfast_wire::balance::{BALANCE, Balance, BalanceMove, MoveKind, MoveReason, Resource};
+use holdfast_replica::protocol::{BALANCE, SPLIT};
+use holdfast_wire::balance::{Balance, BalanceMove, MoveKind, MoveReason, Resource};
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::ClusterView;
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::request::RootRefusal;
-use holdfast_wire::split::{SPLIT, Split, SplitPoint, SplitProgress, SplitReason, SplitRequest};
+use holdfast_wire::split::{Split, SplitPoint, SplitProgress, SplitReason, SplitRequest};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
@@ -45,7 +46,7 @@ pub struct SplitShard {
 /// Returns the rebalancing plan, after pausing or resuming rebalancing if `pause` is set.
 pub async fn balance(cluster: &Cluster, pause: Option<bool>) -> Result<ClusterPlan, OperationError> {
     cluster.require_quorum(ROOT)?;
-    let ask = |leader: Arc<NodeLink>, within| cluster.call_node(leader.node, BALANCE, &pause, within);
+    let ask = |leader: Arc<NodeLink>, within| cluster.call(leader.node, BALANCE, &pause, within);
     let asked = cluster.router.at_leader(ROOT, WRITE_TIMEOUT, Instant::now() + WRITE_TIMEOUT, ask).await;
     let balance: Balance = asked.map_err(|error| OperationError::of(ROOT, error))?;
     let view = cluster.view().ok_or(OperationError::NoView)?;
@@ -59,7 +60,7 @@ pub async fn split(cluster: &Cluster, order: SplitRequest) -> Result<ShardSplit,
         cluster.require_quorum(order.shard)?;
     }
     let ask = |leader: Arc<NodeLink>, within| async move {
-        match cluster.call_node(leader.node, SPLIT, &order, within).await {
+        match cluster.call(leader.node, SPLIT, &order, within).await {
             // A retry could split the shard twice.
             Err(error @ CallError::Unknown { .. }) => Ok(Err(error)),
             answer => answer.map(Ok),

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use futures::future::{join, join_all};
+use holdfast_replica::protocol::WORKERS;
 use holdfast_wire::encryption::key_report::KeyReport;
 use holdfast_wire::error::CallError;
-use holdfast_wire::worker::{WORKERS, WorkerStatus};
+use holdfast_wire::worker::WorkerStatus;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -116,7 +117,7 @@ impl GatewayWorkers {
 pub async fn collect(cluster: &Cluster) -> Result<ClusterWorkers, OperationError> {
     let view = cluster.known_view()?;
     let requests = view.layout().nodes.iter().map(|info| async {
-        NodeWorkers::of(info.name.clone(), cluster.call_node(info.id, WORKERS, &(), READ_TIMEOUT).await)
+        NodeWorkers::of(info.name.clone(), cluster.call(info.id, WORKERS, &(), READ_TIMEOUT).await)
     });
     let (nodes, found) = join(join_all(requests), cluster.gateway_workers()).await;
     let gateways = found.reports.into_iter().map(GatewayWorkers::of).collect();

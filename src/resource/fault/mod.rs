@@ -7,8 +7,9 @@ pub mod routes;
 use std::time::Duration;
 
 use futures::future::join_all;
+use holdfast_replica::protocol::FAULT;
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::fault::{FAULT, FaultCommand, FaultResponse, FaultState};
+use holdfast_wire::fault::{FaultCommand, FaultResponse, FaultState};
 use holdfast_wire::heartbeat::{ClusterView, NodeInfo};
 use holdfast_wire::id::{NodeId, ObjectKey};
 use holdfast_wire::placement;
@@ -99,7 +100,7 @@ async fn request_state(cluster: &Cluster, node: &NodeInfo, order: FaultCommand) 
 }
 
 async fn send(cluster: &Cluster, node: &NodeInfo, order: FaultCommand) -> Result<FaultResponse, OperationError> {
-    match cluster.call_node(node.id, FAULT, &order, FAULT_TIMEOUT).await {
+    match cluster.call(node.id, FAULT, &order, FAULT_TIMEOUT).await {
         Ok(FaultResponse::Refused) => Err(OperationError::FaultsOff(node.name.clone())),
         Ok(answer) => Ok(answer),
         Err(error) => Err(OperationError::NodeCall { node: node.name.clone(), error }),

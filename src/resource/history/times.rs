@@ -27,7 +27,7 @@ impl BucketTimes {
         let own_ms = admin.seams.clock.unix_millis();
         // A leader runs release 0.3.0.
         holdfast_wire::needed_for_protocol!(5);
-        if matches!(responses, Err(OperationError::Call { error: CallError::Malformed { .. }, .. })) {
+        if matches!(responses, Err(OperationError::Call { error: CallError::OlderPeer { .. }, .. })) {
             return Ok(Self { now_ms: own_ms, is_in_doubt: false, setbacks: Vec::new() });
         }
 

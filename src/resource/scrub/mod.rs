@@ -6,8 +6,9 @@ pub mod routes;
 use std::collections::BTreeSet;
 
 use futures::future::join_all;
+use holdfast_replica::protocol::{SCRUB, SCRUB_LOST};
 use holdfast_wire::error::CallError;
-use holdfast_wire::scrub::{NAMED_PER_SHARD, SCRUB, SCRUB_LOST, ScrubCommand, ScrubReport, ScrubState};
+use holdfast_wire::scrub::{NAMED_PER_SHARD, ScrubCommand, ScrubReport, ScrubState};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -207,12 +208,12 @@ impl From<ScrubReport> for ScrubFindings {
 pub async fn on_all_nodes(cluster: &Cluster, order: ScrubCommand) -> Result<Vec<NodeScrub>, OperationError> {
     let view = cluster.known_view()?;
     let asks = view.layout().nodes.iter().map(|info| async {
-        let state: Result<ScrubState, CallError> = cluster.call_node(info.id, SCRUB, &order, READ_TIMEOUT).await;
+        let state: Result<ScrubState, CallError> = cluster.call(info.id, SCRUB, &order, READ_TIMEOUT).await;
         let (reached, ScrubState { running, last }) = (state.is_ok(), state.unwrap_or_default());
         let ScrubState { running, last } = ScrubState::new(running, last);
         // A node of an older release does not know the path.
         let lost: Vec<String> = match reached {
-            true => cluster.call_node(info.id, SCRUB_LOST, &(), READ_TIMEOUT).await.unwrap_or_default(),
+            true => cluster.call(info.id, SCRUB_LOST, &(), READ_TIMEOUT).await.unwrap_or_default(),
             false => Vec::new(),
         };
         let (running, last) = (running.map(Into::into), last.map(Into::into));

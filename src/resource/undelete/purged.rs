@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use futures::future::join_all;
+use holdfast_replica::protocol::PURGED;
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::deleted::{PURGED, PurgeGap, PurgeReport, PurgedKeys, PurgedQuery};
+use holdfast_wire::deleted::{PurgeGap, PurgedKeys, PurgedQuery};
 use holdfast_wire::history::HistoryWindow;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -88,7 +89,7 @@ pub(super) async fn find(admin: &Admin, bucket: &Bucket, prefix: &str) -> Result
     let leaders: Vec<_> = view.map().shards().filter_map(|place| Some(view.leader(place.group)?.node)).collect();
     let nodes = view.nodes().filter(|node| node.alive(Instant::now()) || leaders.contains(&node.link.node));
     let nodes: Vec<_> = nodes.map(|node| node.link.node).collect();
-    let calls = nodes.iter().map(|node| admin.cluster.call_node::<_, PurgeReport>(*node, PURGED, query, READ_TIMEOUT));
+    let calls = nodes.iter().map(|node| admin.cluster.call(*node, PURGED, query, READ_TIMEOUT));
     let responses = join_all(calls).await;
 
     let mut found = Vec::new();

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::{BoxFuture, pending};
 use futures::stream::BoxStream;
+use holdfast_wire::endpoint::Route;
 use holdfast_wire::error::CallError;
 use holdfast_wire::feed::Actor;
 use holdfast_wire::heartbeat::Heartbeat;
@@ -140,12 +141,12 @@ impl Service for Recorder {
 
     fn exchange(
         &self,
-        path: &'static str,
+        route: Route,
         head: Bytes,
         payload: Body,
         within: Duration,
     ) -> BoxFuture<'static, Result<(Bytes, Body), CallError>> {
-        self.node.exchange(path, head, payload, within)
+        self.node.exchange(route, head, payload, within)
     }
 
     fn heartbeats(&self) -> BoxStream<'static, Heartbeat> {

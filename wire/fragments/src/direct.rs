@@ -9,11 +9,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::format::BLOCK;
 
-/// The RPC path that takes a [`PlanRequest`] and returns `Option<DirectPlan>`, which is `None` for copies.
-pub const PLAN: &str = "/blob/plan";
-/// The RPC path that takes a [`Fallback`], and returns the nodes that have restored a copy once they are a majority.
-pub const FALL_BACK: &str = "/blob/fall-back";
-
 /// Whether a blob of this length is ever stored as fragments.
 pub fn is_codable(len: u64) -> bool {
     len > BLOCK as u64

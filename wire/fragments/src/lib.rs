@@ -4,7 +4,7 @@
 //! [`encode`] (from blocks to either file), [`peer`] (the requests to a blob's holders), [`assemble`] (reading a blob
 //! from whatever its holders have).
 //! [`fanout`] sends an upload to its holders, and [`direct`] describes the uploads that are sent as fragments.
-//! [`progress`] decides when an upload or a write has stalled.
+//! [`progress`] decides when an upload or a write has stalled. [`protocol`] declares the calls.
 
 pub mod assemble;
 pub mod content;
@@ -19,6 +19,7 @@ pub mod format;
 pub mod fragment;
 pub mod peer;
 pub mod progress;
+pub mod protocol;
 mod sum;
 
 pub use error::{BlobError, Damage};

@@ -12,15 +12,7 @@ use holdfast_wire::transport::{Client, PeerTarget, RemoteReplica, decode, encode
 use serde::{Deserialize, Serialize};
 
 use crate::error::BlobError;
-
-/// The RPC path for sending a blob to a follower.
-pub const WRITE: &str = "/blob/write";
-/// The RPC path for sending a follower its fragment of a new blob: the seat's blocks, then the table of the copy.
-pub const WRITE_FRAGMENT: &str = "/blob/write-fragment";
-/// The RPC path for reading a blob from a holder.
-pub const READ: &str = "/blob/read";
-/// The RPC path for deleting a blob that was never committed.
-pub const DROP: &str = "/blob/drop";
+use crate::protocol::READ;
 
 /// A transfer is aborted if the holder sends nothing for this long.
 pub const PROGRESS_TIMEOUT: Duration = Duration::from_secs(5);
@@ -112,7 +104,7 @@ pub async fn read_from(
     range: (u64, u64),
 ) -> Result<(u64, BoxStream<'static, Result<Bytes, CallError>>), CallError> {
     let head = encode(&ReadHead { group, id, range: Some(range) });
-    let (answer, payload) = holder.exchange(READ, head, Body::empty(), PROGRESS_TIMEOUT).await?;
+    let (answer, payload) = holder.exchange(READ.route, head, Body::empty(), PROGRESS_TIMEOUT).await?;
     let answer: BlobReadResponse = decode(&answer)?;
     Ok((answer.len, payload.stream))
 }

@@ -12,9 +12,7 @@ use holdfast_wire::service::{Body, Service};
 use holdfast_wire::transport::{decode, encode};
 use tokio::time::{Instant, sleep, timeout};
 
-/// The RPC path that takes a [`BlobId`]. It returns how long ago the node has last advanced that blob's upload or
-/// fallback, as an `Option<Duration>` that is `None` if it has no such work.
-pub const PROGRESS: &str = "/blob/progress";
+use crate::protocol::PROGRESS;
 
 /// The timeout of a request that the rule of progress ends instead.
 pub const NO_LIMIT: Duration = Duration::from_secs(24 * 3600);
@@ -85,13 +83,13 @@ impl ProgressReport {
     pub async fn query(node: &dyn Service, blob: BlobId) -> Self {
         holdfast_wire::needed_for_protocol!(5);
         let sent = Instant::now();
-        let request = node.exchange(PROGRESS, encode(&blob), Body::empty(), REPORT_TIMEOUT);
+        let request = node.exchange(PROGRESS.route, encode(&blob), Body::empty(), REPORT_TIMEOUT);
         let Ok(response) = timeout(REPORT_TIMEOUT, request).await else { return Self::Unanswered };
 
         match response.and_then(|(head, _)| decode::<Option<Duration>>(&head)) {
             Ok(Some(idle)) => sent.checked_sub(idle).map_or(Self::Unanswered, Self::Advanced),
             Ok(None) => Self::Absent,
-            Err(CallError::Malformed { .. }) => Self::Unsupported,
+            Err(CallError::OlderPeer { .. }) => Self::Unsupported,
             Err(_) => Self::Unanswered,
         }
     }

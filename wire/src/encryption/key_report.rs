@@ -16,11 +16,6 @@ use crate::site::GatewayProfile;
 use crate::transport::{decode, encode};
 use crate::worker::WorkerStatus;
 
-/// The path for sending a [`KeyReport`]. The response is empty.
-pub const KEYS_PUBLISH: &str = "/keys/publish";
-/// The path for querying the reports. The response is [`FoundReports`].
-pub const KEYS_FIND: &str = "/keys/find";
-
 /// A gateway repeats an unchanged report at this interval.
 pub const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 /// A gateway that has been silent for this long is considered stopped.
@@ -60,7 +55,7 @@ pub struct KeyReport {
     #[serde(skip)]
     pub cache_ttl: Option<Duration>,
     /// The gateway's workers when it sent the report. It is `None` if the gateway runs an older release, and in the
-    /// response of [`KEYS_FIND`].
+    /// response of `KEYS_FIND`.
     #[serde(skip)]
     pub workers: Option<Vec<WorkerStatus>>,
     /// What the gateway has found that it cannot decrypt. Older releases neither report nor relay it.
@@ -75,7 +70,7 @@ pub struct KeyReport {
 }
 
 impl KeyReport {
-    /// The request of [`KEYS_PUBLISH`].
+    /// The request of `KEYS_PUBLISH`.
     pub fn message(&self) -> impl Serialize {
         (self.with_workers(), &self.undecryptable, self.newest_format, &self.profile)
     }

@@ -10,9 +10,6 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-/// The path for a [`SignInRequest`]. The response is the [`SignInState`] before the request.
-pub const SIGN_IN: &str = "/keys/sign-in";
-
 /// How long a rejected secret ID is not sent. The attempts of three clusters that share a role still leave the 15
 /// minutes after which the server forgets its count.
 pub const REJECTION_HOLD: Duration = Duration::from_secs(3600);

@@ -14,9 +14,6 @@ use crate::handshake::PeerIdentity;
 use crate::id::{ClusterId, NodeId};
 use crate::seam::{is_outside, split_disk};
 
-/// The path on which two processes swap [`Announcement`]s. Older releases reject it, and rely on DNS.
-pub const ANNOUNCE: &str = "/announce";
-
 /// The maximum number of hints, and of reports.
 const ENTRIES_MAX: usize = 4096;
 /// The maximum length of a DNS name with a port.
@@ -49,7 +46,7 @@ pub struct ReachReport {
     pub unreachable: Vec<NodeId>,
 }
 
-/// The request and the response of [`ANNOUNCE`].
+/// The request and the response of `ANNOUNCE`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Announcement {
     /// All hints that the sender has, by peer address (`host:port`).

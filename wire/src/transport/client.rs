@@ -15,8 +15,6 @@ use http_body_util::combinators::UnsyncBoxBody;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use tokio::io::AsyncWriteExt;
 use tokio::time::Instant;
 use tokio_util::task::TaskTracker;
@@ -24,10 +22,11 @@ use tokio_util::task::TaskTracker;
 use super::dial::PeerDialer;
 use super::pool::{Pool, Sender};
 use super::shared::{SHARED_MAX, SharedConnection, SharedResponse};
-use super::{DEDICATED, SHARED, decode, encode, is_urgent, join, split, unknown};
+use super::{DEDICATED, SHARED, decode, is_urgent, join, split, unknown};
 use crate::awake::{timeout, timeout_at};
+use crate::endpoint::{Endpoint, Route};
 use crate::error::CallError;
-use crate::handshake::{ClusterSecret, PeerIdentity};
+use crate::handshake::{ClusterSecret, ConnectedPeer, PeerIdentity};
 use crate::id::{ClusterId, NodeId};
 use crate::seam::{Connection, Seams};
 use crate::service::Body;
@@ -91,7 +90,7 @@ impl Client {
     /// Returns the identity of the process at `address`, if it knows the cluster secret.
     pub async fn identify(&self, address: &str) -> Result<PeerIdentity, CallError> {
         let target = PeerTarget { address: address.to_owned(), cluster: None, node: None };
-        self.open(&target, DEDICATED).await.map(|(_, identity)| identity)
+        self.open(&target, DEDICATED).await.map(|(_, peer)| peer.identity)
     }
 
     /// Sends a request with an in-memory payload. A small one uses the shared connection to `target`; any other goes
@@ -102,7 +101,7 @@ impl Client {
     pub async fn ask(
         &self,
         target: &PeerTarget,
-        path: &'static str,
+        route: Route,
         head: Bytes,
         payload: Bytes,
         within: Duration,
@@ -111,7 +110,8 @@ impl Client {
         while head.len() + payload.len() <= SHARED_MAX {
             let connection = timeout_at(deadline, pin!(self.in_common(target, within))).await;
             let connection = connection.map_err(|_| no_connection(target, within))??;
-            match connection.ask(path, head.clone(), payload.clone(), deadline).await {
+            route.check(connection.peer_version)?;
+            match connection.ask(route.path, head.clone(), payload.clone(), deadline).await {
                 Some(Ok(SharedResponse::Here(head, payload))) => return Ok((head, payload.into())),
                 Some(Ok(SharedResponse::TooLong)) => break,
                 Some(Err(error)) => return Err(error),
@@ -119,37 +119,51 @@ impl Client {
                 None => {}
             }
         }
-        self.exchange(target, path, head, payload.into(), deadline.saturating_duration_since(Instant::now())).await
+        self.exchange(target, route, head, payload.into(), deadline.saturating_duration_since(Instant::now())).await
     }
 
-    /// Like [`ask`](Self::ask), for a request and a response without payloads.
-    pub async fn question<Q: Serialize, A: DeserializeOwned>(
+    /// Makes a call that has no payloads, through [`ask`](Self::ask).
+    pub async fn call<Q, A>(
         &self,
         target: &PeerTarget,
-        path: &'static str,
-        question: &Q,
+        endpoint: Endpoint<Q, A>,
+        request: &Q,
         within: Duration,
     ) -> Result<A, CallError> {
-        let (head, _) = self.ask(target, path, encode(question), Bytes::new(), within).await?;
-        decode(&head)
+        let head = (endpoint.request.encode)(request);
+        let (head, _) = self.ask(target, endpoint.route, head, Bytes::new(), within).await?;
+        (endpoint.response.decode)(&head)
+    }
+
+    /// Like [`call`](Self::call), through [`exchange`](Self::exchange). A long response does not repeat the request.
+    pub async fn call_dedicated<Q, A>(
+        &self,
+        target: &PeerTarget,
+        endpoint: Endpoint<Q, A>,
+        request: &Q,
+        within: Duration,
+    ) -> Result<A, CallError> {
+        let head = (endpoint.request.encode)(request);
+        let (head, _) = self.exchange(target, endpoint.route, head, Body::empty(), within).await?;
+        (endpoint.response.decode)(&head)
     }
 
     /// Sends one request. `within` is the timeout for the response head; the payload that follows has no deadline.
     ///
     /// # Errors
-    /// [`CallError::Unreachable`]: nothing was sent. [`CallError::Unknown`]: no answer, or time ran out. Everything
-    /// else was returned by the peer.
+    /// [`CallError::Unreachable`] and [`CallError::OlderPeer`]: nothing was sent. [`CallError::Unknown`]: no answer, or
+    /// time ran out. Everything else was returned by the peer.
     pub async fn exchange(
         &self,
         target: &PeerTarget,
-        path: &'static str,
+        route: Route,
         head: Bytes,
         payload: Body,
         within: Duration,
     ) -> Result<(Bytes, Body), CallError> {
         let deadline = Instant::now() + within;
         let body = join(&head, payload);
-        let mut request = Request::post(path);
+        let mut request = Request::post(route.path);
         if let Some(len) = body.len {
             request = request.header(http::header::CONTENT_LENGTH, len);
         }
@@ -158,11 +172,13 @@ impl Client {
             .header(http::header::HOST, "replica")
             .body(UnsyncBoxBody::new(StreamBody::new(frames)))
             .expect("a request of constant parts is well formed");
-        let urgent = is_urgent(path);
+        let urgent = is_urgent(route.path);
         let exchanged = pin!(async {
             let (sender, response) = loop {
                 let mut sender = self.dedicated(target, urgent).await?;
-                match sender.try_send_request(request).await {
+                // A refusal closes the connection, so the next attempt learns whether the peer has been upgraded.
+                route.check(sender.peer_version)?;
+                match sender.requests.try_send_request(request).await {
                     Ok(response) => break (sender, response),
                     // The peer had closed this keep-alive connection, so nothing was sent.
                     Err(mut failed) => match failed.take_message() {
@@ -219,8 +235,8 @@ impl Client {
         let dialing = self.shared.tasks.spawn(async move {
             let within = within.max(DIAL_TIMEOUT_MIN);
             let opened = timeout(within, pin!(client.open(&peer, SHARED))).await;
-            let (stream, _) = opened.map_err(|_| no_connection(&peer, within))??;
-            let (new, driving) = SharedConnection::new(stream);
+            let (stream, connected) = opened.map_err(|_| no_connection(&peer, within))??;
+            let (new, driving) = SharedConnection::new(stream, connected.version);
             client.shared.tasks.spawn(driving);
             *connection = Some((new.clone(), Instant::now()));
             Ok(new)
@@ -236,9 +252,9 @@ impl Client {
         let dialing = self.shared.tasks.spawn(async move { client.open(&peer, DEDICATED).await });
         let dialed =
             dialing.await.map_err(|error| CallError::Unreachable { reason: format!("{}: {error}", target.address) });
-        let (stream, _) = dialed??;
+        let (stream, connected) = dialed??;
 
-        let (sender, connection) = http1::Builder::new()
+        let (requests, connection) = http1::Builder::new()
             .max_buf_size(256 << 10)
             .handshake(TokioIo::new(stream))
             .await
@@ -250,15 +266,15 @@ impl Client {
         };
         let turns = &self.shared.dialer.seams.turns;
         self.shared.tasks.spawn(if urgent { turns.light(driving) } else { turns.heavy(driving) });
-        Ok(sender)
+        Ok(Sender { requests, peer_version: connected.version })
     }
 
     /// Connects, performs the handshake and announces the connection's `mode`.
-    async fn open(&self, target: &PeerTarget, mode: u8) -> Result<(Box<dyn Connection>, PeerIdentity), CallError> {
+    async fn open(&self, target: &PeerTarget, mode: u8) -> Result<(Box<dyn Connection>, ConnectedPeer), CallError> {
         let connecting = pin!(async {
-            let (mut stream, identity) = Box::pin(self.shared.dialer.dial(target)).await?;
+            let (mut stream, peer) = Box::pin(self.shared.dialer.dial(target)).await?;
             stream.write_u8(mode).await.map_err(|error| error.to_string())?;
-            Ok::<_, String>((stream, identity))
+            Ok::<_, String>((stream, peer))
         });
         match timeout(CONNECT_TIMEOUT, connecting).await {
             Ok(Ok(opened)) => Ok(opened),

@@ -9,14 +9,14 @@ use tokio::time::timeout;
 
 use super::address_book::KnownHint;
 use super::{LogThrottle, PeerTarget};
-use crate::handshake::{self, ClusterSecret, HandshakeError, PeerIdentity};
+use crate::handshake::{self, ClusterSecret, ConnectedPeer, HandshakeError, PeerIdentity};
 use crate::seam::{Connection, Seams};
 
 /// How long the preferred route is tried alone, as in Happy Eyeballs (RFC 8305, section 5).
 const HEAD_START: Duration = Duration::from_millis(250);
 
-/// A connection after its handshake and the peer's identity, or the reason for the failure.
-type Dialed = Result<(Box<dyn Connection>, PeerIdentity), String>;
+/// A connection after its handshake and the peer, or the reason for the failure.
+type Dialed = Result<(Box<dyn Connection>, ConnectedPeer), String>;
 
 pub(super) struct PeerDialer {
     pub seams: Seams,
@@ -55,11 +55,11 @@ impl PeerDialer {
         let attempt = |by_dns: bool| {
             let (ip, wanted) = if by_dns { (None, wanted) } else { (Some(hint.ip), hint.identity()) };
             async move {
-                let (stream, identity) = self.connect(address, ip, wanted).await?;
-                if identity == hint.identity() {
+                let (stream, peer) = self.connect(address, ip, wanted).await?;
+                if peer.identity == hint.identity() {
                     self.seams.addresses.reached(address, hint, by_dns);
                 }
-                Dialed::Ok((stream, identity))
+                Dialed::Ok((stream, peer))
             }
             .boxed()
         };
@@ -81,7 +81,7 @@ impl PeerDialer {
             .await
             .map_err(|error| if ip.is_some() { error.to_string() } else { self.refused(address, &error) })?;
         self.complaints.settle(address);
-        Ok((self.secret.versions().track(stream, peer.version, None), peer.identity))
+        Ok((self.secret.versions().track(stream, peer.version, None), peer))
     }
 
     /// Logs handshake failures that need an operator's action, and returns the error text.
@@ -135,8 +135,8 @@ mod tests {
     /// The node that answers for the name `n1`, and how long that took.
     async fn reach(dialer: &PeerDialer) -> (u64, Duration) {
         let (target, began) = (PeerTarget { address: "n1:1".to_owned(), cluster: None, node: None }, Instant::now());
-        let (_, identity) = timeout(Duration::from_secs(9), dialer.dial(&target)).await.unwrap().unwrap();
-        (identity.node.unwrap().0, began.elapsed())
+        let (_, peer) = timeout(Duration::from_secs(9), dialer.dial(&target)).await.unwrap().unwrap();
+        (peer.identity.node.unwrap().0, began.elapsed())
     }
 
     #[tokio::test(start_paused = true)]

@@ -21,13 +21,14 @@ use serde::{Deserialize, Serialize};
 use super::encode;
 use super::heartbeat_changes::Baseline;
 use crate::awake;
+use crate::endpoint::Route;
 use crate::heartbeat::{AppliedHash, DurableMark, Heartbeat, Load};
 use crate::service::Body;
 use crate::shared_list::SharedList;
 use crate::trailing::OmittedField;
 
-/// The path of heartbeats.
-pub const HEARTBEATS: &str = "/heartbeats";
+/// Takes and returns the head [`CHANGES`]. The response's payload is an endless stream of heartbeats.
+pub const HEARTBEATS: Route = Route::since(1, "/heartbeats");
 /// The head of every request and response. Release 0.3.0 uses another form of records without it.
 pub const CHANGES: &[u8] = &[2];
 /// A heartbeat stream is considered dead after this much silence.

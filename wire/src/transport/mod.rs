@@ -24,7 +24,7 @@ use serde::de::DeserializeOwned;
 use crate::error::CallError;
 use crate::service::Body;
 
-pub use address_book::{ANNOUNCE, AddressBook, AddressHint, Announcement, ReachReport};
+pub use address_book::{AddressBook, AddressHint, Announcement, ReachReport};
 pub use client::{Client, PeerTarget};
 pub use heartbeats::{CHANGES, HEARTBEATS, read_heartbeats, serve_heartbeats};
 pub use log_throttle::LogThrottle;
@@ -52,7 +52,7 @@ const JOIN_MAX: usize = 16 << 10;
 /// Whether a request to `path` must not queue behind large bodies, because keeping and discovering leaders depends on
 /// it.
 fn is_urgent(path: &str) -> bool {
-    path == HEARTBEATS || path.starts_with("/raft/")
+    path == HEARTBEATS.path || path.starts_with("/raft/")
 }
 
 /// The error of a request whose connection has failed.

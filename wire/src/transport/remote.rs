@@ -12,14 +12,16 @@ use super::heartbeats::{CHANGES, HEARTBEATS, read_heartbeats};
 use super::shared::SHARED_MAX;
 use super::{Client, PeerTarget, decode, encode};
 use crate::context::{self, RequestContext};
+use crate::endpoint::{Endpoint, Route};
 use crate::error::CallError;
 use crate::frame::{Framer, Unframer};
 use crate::heartbeat::Heartbeat;
-use crate::request::{Request, RootRequest};
+use crate::history::HistoryQuery;
+use crate::request::{Read, ReadRequest, Request, Response, RootRequest};
 use crate::service::{Body, Service, ServiceResponse};
 
-/// The path of requests.
-pub const CALL: &str = "/call";
+/// Carries a request of a gateway. Both messages may have a payload.
+pub const CALL: Endpoint<(RequestContext, Request), Response> = Endpoint::since(1, "/call");
 /// Extra time for network and queueing delays, added to a request's own deadline.
 const SLACK: Duration = Duration::from_millis(500);
 /// The timeout for requests without their own deadline.
@@ -64,13 +66,14 @@ impl Service for RemoteReplica {
                 | Request::Handover(_) => CALL_TIMEOUT,
             };
             let body = if is_framed(&request) { Body::streamed(Framer::new(body.stream)) } else { body };
+            let route = Route { since: first_version(&request), ..CALL.route };
             let head = encode(&(context, request));
             let (head, payload) = match body.len {
                 Some(len) if len <= SHARED_MAX as u64 => {
                     let payload = body.collect(SHARED_MAX).await?;
-                    client.ask(&target, CALL, head, payload, within).await?
+                    client.ask(&target, route, head, payload, within).await?
                 }
-                _ => client.exchange(&target, CALL, head, body, within).await?,
+                _ => client.exchange(&target, route, head, body, within).await?,
             };
             Ok((decode(&head)?, payload))
         }
@@ -79,13 +82,13 @@ impl Service for RemoteReplica {
 
     fn exchange(
         &self,
-        path: &'static str,
+        route: Route,
         head: Bytes,
         payload: Body,
         within: Duration,
     ) -> BoxFuture<'static, Result<(Bytes, Body), CallError>> {
         let remote = self.clone();
-        async move { remote.client.exchange(&remote.target, path, head, payload, within).await }.boxed()
+        async move { remote.client.exchange(&remote.target, route, head, payload, within).await }.boxed()
     }
 
     fn heartbeats(&self) -> BoxStream<'static, Heartbeat> {
@@ -101,6 +104,19 @@ impl Service for RemoteReplica {
         }
         .flatten_stream()
         .boxed()
+    }
+}
+
+/// The first protocol version that decodes a request. Those that wait for a format of the cluster need no entry, because
+/// finalizing locks older peers out.
+fn first_version(request: &Request) -> u8 {
+    match request {
+        Request::Root(RootRequest::Expiry) | Request::AnonymousRoot(RootRequest::Expiry) => 6,
+        Request::Read(ReadRequest {
+            read: Read::History(HistoryQuery::Times(_) | HistoryQuery::Source { .. } | HistoryQuery::Unreadable { .. }),
+            ..
+        }) => 6,
+        _ => CALL.route.since,
     }
 }
 

@@ -24,7 +24,7 @@ struct Peer(Arc<FakeNode>);
 impl PeerHandler for Peer {
     fn handle(&self, path: &str, head: Bytes, payload: Body) -> BoxFuture<'static, Result<(Bytes, Body), CallError>> {
         let node = self.0.clone();
-        let call = path == CALL;
+        let call = CALL.has_path(path);
         async move {
             if call { serve_call(node, head, payload).await } else { Ok(serve_heartbeats(&head, node.heartbeats())) }
         }

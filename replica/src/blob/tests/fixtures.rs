@@ -10,6 +10,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt};
+use holdfast_fragments::protocol::{DROP, FRAGMENT, READ, WRITE, WRITE_FRAGMENT};
 use holdfast_wire::erasure::{CodeWidth, FragmentKind, Seat};
 use holdfast_wire::error::CallError;
 use holdfast_wire::handshake::{ClusterSecret, PeerIdentity};
@@ -23,9 +24,9 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::blob::fanout::{FanoutFollower, FollowerRole};
-use crate::blob::peer::{self, DROP, READ, WRITE, WRITE_FRAGMENT};
+use crate::blob::peer;
 use crate::blob::{BlobError, BlobOptions, BlobStore};
-use crate::erasure::assemble::{FRAGMENT, serve_fragment};
+use crate::erasure::assemble::serve_fragment;
 use crate::file::{DirEntry, DiskSpace, File, Files, Lane, OpenMode, RealFiles};
 
 pub const GROUP: GroupId = GroupId(1);
@@ -291,7 +292,7 @@ impl PeerHandler for BlobTestHandler {
         let link = self.2.clone();
         async move {
             match path.as_str() {
-                WRITE | WRITE_FRAGMENT => {
+                path if WRITE.has_path(path) || WRITE_FRAGMENT.has_path(path) => {
                     let stream = payload.stream.then(move |chunk| {
                         let (stalled, chunk) = (stalled.clone(), chunk.map(|chunk| link.carry(&chunk)));
                         async move {
@@ -301,15 +302,16 @@ impl PeerHandler for BlobTestHandler {
                             chunk
                         }
                     });
-                    match path.as_str() {
-                        WRITE => peer::serve_write(&store, head, Body::streamed(stream)).await,
-                        _ => peer::serve_write_fragment(&store, head, Body::streamed(stream)).await,
+                    if WRITE.has_path(path) {
+                        peer::serve_write(&store, head, Body::streamed(stream)).await
+                    } else {
+                        peer::serve_write_fragment(&store, head, Body::streamed(stream)).await
                     }
                 }
-                READ => peer::serve_read(&store, head).await,
-                FRAGMENT if stalled.load(Ordering::Relaxed) => std::future::pending().await,
-                FRAGMENT => serve_fragment(&store, head).await,
-                DROP => peer::serve_drop(&store, head).await,
+                path if READ.has_path(path) => peer::serve_read(&store, head).await,
+                path if FRAGMENT.has_path(path) && stalled.load(Ordering::Relaxed) => std::future::pending().await,
+                path if FRAGMENT.has_path(path) => serve_fragment(&store, head).await,
+                path if DROP.has_path(path) => peer::serve_drop(&store, head).await,
                 _ => Err(CallError::Malformed { reason: path }),
             }
         }

@@ -14,10 +14,10 @@ use tokio::time::Instant;
 
 use super::{PendingError, with_queue};
 use crate::custody::Custody;
-use crate::custody::fetch::BlobQuery;
 use crate::custody::wanted::{GroupQueue, Lack};
 use crate::group::RaftGroup;
 use crate::index::{Index, IndexError};
+use crate::protocol::BlobQuery;
 
 /// The sample consists of runs of this many adjacent blobs, which share their directory and their blocks of the index.
 const RUN: u64 = 16;

@@ -26,9 +26,8 @@ use tokio::time::Instant;
 pub use self::queue::GroupQueue;
 pub use self::shortfall::Lack;
 pub use self::window::SavePlan;
-use super::fetch::BlobQuery;
-use super::report::CustodyReport;
 use crate::index::Effects;
+use crate::protocol::{BlobQuery, CustodyReport};
 
 /// The bounds on the work and the memory of repair. Only tests change them.
 #[derive(Clone, Copy, Debug)]

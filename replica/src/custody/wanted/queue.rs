@@ -9,8 +9,8 @@ use tokio::time::Instant;
 use super::parked::Parked;
 use super::shortfall::{Lack, Shortfall};
 use super::{RepairItem, RepairOutcome};
-use crate::custody::report::CustodyReport;
 use crate::index::{ComparisonCursor, Effects};
+use crate::protocol::CustodyReport;
 
 /// A follower may still be receiving a blob when the entry that references it is applied, so it waits this long before
 /// fetching.

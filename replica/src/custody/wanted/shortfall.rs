@@ -7,7 +7,7 @@ use holdfast_wire::id::{GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 
 use super::RepairOutcome;
-use crate::custody::report::{CustodyReport, UnreadableReport};
+use crate::protocol::{CustodyReport, UnreadableReport};
 
 /// What is known about a missing or corrupt blob. This is the value of a row in the index's backlog.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,7 +4,6 @@ mod rpc;
 #[cfg(test)]
 mod tests;
 
-pub use holdfast_fragments::assemble::rpc::FRAGMENT;
 pub use holdfast_fragments::assemble::{BlobHolder, from_files, read, started, whole};
 use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::transport::{Client, PeerTarget};

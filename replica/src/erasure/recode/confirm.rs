@@ -4,8 +4,7 @@
 use std::time::Duration;
 
 use holdfast_wire::error::CallError;
-use holdfast_wire::id::{BlobId, GroupId, NodeId};
-use serde::{Deserialize, Serialize};
+use holdfast_wire::id::{BlobId, NodeId};
 use tokio::time::{Instant, sleep};
 
 use crate::blob::StoredBlob;
@@ -15,9 +14,7 @@ use crate::custody::share::{self, ShareState};
 use crate::erasure::Erasure;
 use crate::group::RaftGroup;
 use crate::index::IndexError;
-
-/// The RPC path that takes a [`CopyQuery`] and returns a [`CopyConfirmation`].
-pub const CONFIRM_COPIES: &str = "/blob/confirm";
+use crate::protocol::{CONFIRM_COPIES, CopyConfirmation, CopyQuery};
 
 /// How long a voter waits for its log and for the previous batch before it responds that it is busy.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -33,24 +30,6 @@ const OPEN_TIME: Duration = Duration::from_millis(30);
 /// A query that has taken this long reads at full speed, so that rests cannot use up its timeout.
 const PACED_TIME: Duration = Duration::from_secs(20);
 
-/// A batch of blobs that a leader wants to code.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct CopyQuery {
-    pub group: GroupId,
-    /// The leader's applied log index, which covers these blobs and the previous batch.
-    pub applied: u64,
-    pub blobs: Vec<BlobId>,
-}
-
-/// A voter's response to a [`CopyQuery`].
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum CopyConfirmation {
-    /// The voter is still encoding the previous batch.
-    Busy,
-    /// The blobs of which the voter has an intact, durable copy that nothing is about to replace.
-    Intact(Vec<BlobId>),
-}
-
 /// Asks one voter, which may be this node. The blobs have `bytes` together.
 pub async fn ask(
     erasure: &Erasure,
@@ -59,14 +38,8 @@ pub async fn ask(
     bytes: u64,
 ) -> Result<CopyConfirmation, CallError> {
     let member = &erasure.custody.member;
-    match voter == member.id() {
-        true => respond(erasure, query).await,
-        false => {
-            let timeout =
-                query_timeout(query.blobs.len(), bytes, member.peer(voter).map_or(1, |peer| peer.groups.len()));
-            member.ask_peer(voter, CONFIRM_COPIES, query, timeout).await
-        }
-    }
+    let timeout = query_timeout(query.blobs.len(), bytes, member.peer(voter).map_or(1, |peer| peer.groups.len()));
+    member.call(voter, CONFIRM_COPIES, query, timeout).await
 }
 
 /// All `shards` of the voter may have such a query at the same time. If they timed out together, none would ever end.

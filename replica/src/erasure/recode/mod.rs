@@ -29,14 +29,14 @@ use tokio::time::{Instant, sleep};
 
 use self::backlog::CodingBacklog;
 use self::batch::{BLOBS_MAX, BatchRoom};
-use self::confirm::{CopyConfirmation, CopyQuery};
 use self::lead::GroupLead;
 use self::standing::CodingStanding;
 use super::{Erasure, seats};
-use crate::custody::report::{self, CustodyReport, CustodyReports};
+use crate::custody::report::{self, CustodyReports};
 use crate::group::RaftGroup;
 use crate::index::BlobRow;
 use crate::index::command::Command;
+use crate::protocol::{CopyConfirmation, CopyQuery, CustodyReport};
 
 /// The time until the next step, after one that found nothing to do or failed.
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);

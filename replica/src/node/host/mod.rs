@@ -42,7 +42,7 @@ use crate::group::RaftGroup;
 use crate::log::Log;
 use crate::member::{Divergence, Member, MemberParts, NodeHealth};
 use crate::report::{LoadMeter, ReportedSettings, Reporter};
-use crate::service::Handler;
+use crate::service::{self, Handler};
 use crate::task::balancing::Balancing;
 use crate::task::blob_disk::BlobDiskMonitor;
 use crate::task::gc::GcStats;
@@ -140,6 +140,7 @@ impl Host {
         let hosted =
             Arc::new(HostedGroups::new(erasure.clone(), health.clone(), log.clone(), engine, stamp, tasks, stop));
         let handler = Arc::new(Handler {
+            routes: service::routes(),
             divergence: reporter.divergence.clone(),
             marks: Arc::default(),
             records: Default::default(),
@@ -164,6 +165,8 @@ impl Host {
             splitting,
             workers,
         });
+        service::serve_own_calls(&handler);
+
         let (gc_stats, slow_disk_transfers, apply_times) = Default::default();
         Self {
             identity,

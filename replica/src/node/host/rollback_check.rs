@@ -20,8 +20,8 @@ use tokio::time::Instant;
 use super::hosted::HostedGroups;
 use crate::file::Files;
 use crate::index::Index;
-use crate::member::marks::MARKS;
 use crate::node::{NodeIdentity, rollback};
+use crate::protocol::MARKS;
 
 /// The timeout of a request for marks.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
@@ -68,9 +68,7 @@ impl RollbackCheck {
             .filter_map(|node| Some((node.heard.as_ref()?.heartbeat.node.clone(), view.target(node.link.node)?)))
             .collect();
         let own = member.id();
-        let asked = targets
-            .iter()
-            .map(|(_, to)| member.client().question::<_, Vec<DurableMark>>(to, MARKS, &own, REQUEST_TIMEOUT));
+        let asked = targets.iter().map(|(_, to)| member.client().call(to, MARKS, &own, REQUEST_TIMEOUT));
         for ((peer, _), answer) in targets.iter().zip(join_all(asked).await) {
             let Ok(marks) = answer else { continue };
             // No group is started or left while its state is read.

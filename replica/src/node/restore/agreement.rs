@@ -16,11 +16,12 @@ use tokio::time::{Instant, sleep};
 
 use super::cluster::{Peer, Restoring};
 use super::fit::Disks;
-use super::plan::{PLAN, RestorePlan};
+use super::plan::RestorePlan;
 use super::planner::Planner;
 use super::report::{RestoreRequest, RestoreStage};
 use super::source::BackupSummary;
 use super::{RestoreConfig, RestoreError};
+use crate::node::protocol::RESTORE_PLAN;
 
 /// The delay after a failed step, which may have read the backup or planned for a while.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
@@ -160,7 +161,7 @@ impl Agreement<'_> {
     async fn follow(&self, holder: &Peer) -> Result<Step, RestoreError> {
         let (config, waiting) = (self.node.target.config, |whom| Ok(Step::Wait(format!("waiting for {whom}"))));
         let target = PeerTarget { address: holder.address.clone(), cluster: None, node: None };
-        let plan: RestorePlan = match self.node.client.question(&target, PLAN, &(), PLAN_TIMEOUT).await {
+        let plan: RestorePlan = match self.node.client.call(&target, RESTORE_PLAN, &(), PLAN_TIMEOUT).await {
             Ok(Some(plan)) => plan,
             Ok(None) => return waiting(holder.describe()),
             Err(error) => return waiting(format!("the restore plan of {} ({error})", holder.name)),

@@ -38,7 +38,7 @@ pub use alone::{RestoredNode, restore_alone};
 pub(super) use cluster::run;
 pub use error::RestoreError;
 pub use memory::MemoryBackup;
-pub(super) use plan::{PLAN, RestorePlan};
+pub(super) use plan::RestorePlan;
 pub use progress::RestoreProgress;
 pub use report::RestoreReport;
 pub(super) use report::RestoreStage;

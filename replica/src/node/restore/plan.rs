@@ -20,9 +20,6 @@ use crate::index::RootRecord;
 use crate::index::transplant::RestoredCoding;
 use crate::node::{IdentityError, NodeConfig};
 
-/// The RPC path that returns a node's `Option<RestorePlan>`.
-pub const PLAN: &str = "/restore/plan";
-
 /// The plan of a restore.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestorePlan {

@@ -2,8 +2,9 @@
 
 use super::*;
 use crate::index::command::Command;
+use crate::protocol::PURGED;
 use holdfast_wire::bucket::AckMode;
-use holdfast_wire::deleted::{PURGED, PurgedKeys, PurgedQuery, Undelete};
+use holdfast_wire::deleted::{PurgedQuery, Undelete};
 use holdfast_wire::request::Refusal;
 
 /// A collector that hardly rests.
@@ -74,9 +75,9 @@ async fn what_can_be_brought_back_takes_a_bounded_part_of_the_disk_and_the_oldes
     cluster.put_blob(bucket, &key(0), Bytes::from(vec![0; LEN])).await;
     sleep(Duration::from_secs(1)).await;
     let query = PurgedQuery { bucket, prefix: "a/".to_owned() };
-    let purged: Vec<PurgedKeys> =
-        cluster.host(0).member().ask_peer(cluster.host(1).id(), PURGED, &query, Duration::from_secs(3)).await.unwrap();
-    let purged: Vec<_> = purged.into_iter().map(|keys| (keys.first, keys.covered)).collect();
+    let report =
+        cluster.host(0).member().call(cluster.host(1).id(), PURGED, &query, Duration::from_secs(3)).await.unwrap();
+    let purged: Vec<_> = report.keys.into_iter().map(|keys| (keys.first, keys.covered)).collect();
     assert_eq!(purged, [(key(0), true), (key(1), false), (key(2), false), (key(3), false)]);
     for (number, expected) in [(3, false), (4, true), (8, true)] {
         let outcome = undelete(&cluster, bucket, &key(number)).await;

@@ -9,8 +9,8 @@ use super::custody::{A_WHILE, CHILD, SHARD, Stand, body};
 use super::volumes::Volume;
 use super::*;
 use crate::blob::BlobForm;
-use crate::custody::fetch::BlobQuery;
 use crate::custody::share;
+use crate::protocol::BlobQuery;
 
 mod decay;
 mod gathered;

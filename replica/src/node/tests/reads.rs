@@ -4,7 +4,7 @@ use super::*;
 use crate::group::RaftGroup;
 use crate::index::command::Command;
 use crate::position::{Ballot, Position};
-use crate::raft::message::{Append, RoundQuery, RoundResponse};
+use crate::protocol::{Append, RoundQuery, RoundResponse};
 use holdfast_wire::bucket::AckMode;
 use holdfast_wire::id::NodeId;
 use std::sync::atomic::AtomicU64;

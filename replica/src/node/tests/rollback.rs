@@ -5,6 +5,7 @@ use holdfast_wire::heartbeat::DIVERGED;
 use super::volumes::Volume;
 use super::*;
 use crate::index::{CommittedEntry, Index};
+use crate::protocol::VoteQuery;
 
 const KEYS: usize = 8;
 
@@ -75,7 +76,6 @@ async fn a_peer_that_leads_nothing_refuses_a_restored_volume_once_it_is_reachabl
 #[tokio::test(start_paused = true)]
 async fn a_forgotten_vote_is_enough_to_be_refused() {
     use crate::position::Ballot;
-    use crate::raft::message::VoteQuery;
 
     let (mut cluster, _, snapshot) = with_snapshot().await;
     cluster.kill(0);

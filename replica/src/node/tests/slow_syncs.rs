@@ -11,7 +11,7 @@ use crate::file::DiskSpeed;
 use crate::group::RaftGroup;
 use crate::index::command::Command;
 use crate::position::{Ballot, Position};
-use crate::raft::message::{Appended, VoteQuery};
+use crate::protocol::{Appended, VoteQuery};
 use crate::raft::types;
 
 const SHARD: GroupId = GroupId(1);

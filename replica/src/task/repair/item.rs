@@ -7,12 +7,13 @@ use tokio::time::Instant;
 use super::rebuild;
 use crate::blob::peer::FetchError;
 use crate::blob::{BlobError, WorkClass};
-use crate::custody::fetch::{BlobQuery, fetch_from_any, sources};
+use crate::custody::fetch::{fetch_from_any, sources};
 use crate::custody::share::{self, ShareState};
 use crate::custody::wanted::{RepairItem, RepairOutcome};
 use crate::custody::{Custody, survey};
 use crate::erasure::refill::{RefillError, refill};
 use crate::group::RaftGroup;
+use crate::protocol::BlobQuery;
 
 /// Ensures that this node has its intact share of a blob, unless nothing references it any more. The `class`
 /// applies only if something is fetched.

@@ -7,7 +7,7 @@ use holdfast_cluster::shortage::{SLOWDOWN, calls_of, limit_ms};
 use holdfast_wire::heartbeat::Load;
 use holdfast_wire::pressure::{CallLoad, DiskCalls, Resource, Waits};
 
-use super::disk_test::DiskTest;
+use crate::protocol::DiskTest;
 
 /// A smaller difference in [`CallLoad::work`] is that of a few probes.
 const WORK_TOLERANCE: u32 = 32;

@@ -10,15 +10,13 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use holdfast_wire::pressure::Resource;
-use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
 use crate::file::{ALIGNED, File, Files, Lane};
+use crate::protocol::DiskTest;
 use crate::report::Reporter;
 use crate::watchdog::{CallSample, unnamed_file};
 
-/// The path that takes a [`DiskTest`], and returns whether the node has passed it.
-pub const PATH: &str = "/speed/disk";
 /// The timeout of that request.
 pub const TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -29,16 +27,6 @@ const OPERATIONS_PER_LANE: u64 = 16;
 const OPERATIONS_MAX: u64 = 4096;
 const LANES_MAX: u64 = 8;
 const LEN_MAX: u64 = 1 << 20;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DiskTest {
-    resource: Resource,
-    on_blob_disk: bool,
-    /// The number of direct reads, or of writes with a sync.
-    operations: u64,
-    /// Their total length.
-    bytes: u64,
-}
 
 impl DiskTest {
     /// The work that the disk of `sample` does in a second while it is busy.

@@ -15,10 +15,11 @@ use holdfast_wire::pressure::Resource;
 use tokio::time::Instant;
 
 use super::compare::Finding;
-use super::link_test::{self, ECHO_TIMEOUT, LEN_MAX, LinkTest, LinkTiming};
+use super::link_test::{self, ECHO_TIMEOUT, LEN_MAX};
 use super::verdict::Verdict;
 use super::window::millis;
 use super::{publish, recent_peers, share_machine};
+use crate::protocol::{LINK_TEST, LinkTest, LinkTiming};
 use crate::report::Reporter;
 
 const INTERVAL: Duration = Duration::from_secs(3);
@@ -192,7 +193,7 @@ impl LinkMonitor {
         }
 
         let request = LinkTest { to: peers[(self.tests + 1) % peers.len()].node.id, len };
-        let response = member.ask_peer(peer.node.id, link_test::PATH, &request, 4 * ECHO_TIMEOUT).await;
+        let response = member.call(peer.node.id, LINK_TEST, &request, 4 * ECHO_TIMEOUT).await;
         let Ok(Some(between_peers)) = response else { return Finding::Unknown };
 
         let comparison = LinkComparison { own, between_peers, to_itself, len, bytes_per_second };

@@ -30,13 +30,13 @@ use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use self::compare::{Finding, waits_of};
-use self::disk_test::DiskTest;
 use self::verdict::Verdict;
 use self::window::{Round, Window};
 use super::leader_transfer::{LeaderCandidate, LeadershipHandoff, candidates};
 use crate::file::exhaustion;
 use crate::group::RaftGroup;
 use crate::member::{Member, NodeHealth};
+use crate::protocol::{DISK_TEST, DiskTest};
 use crate::report::Reporter;
 
 pub(crate) use link::LinkMonitor;
@@ -195,10 +195,10 @@ async fn time_task(scheduler: &Scheduler) -> Duration {
 async fn peer_passes(member: &Member, peer: Option<NodeId>, test: DiskTest) -> bool {
     holdfast_wire::needed_for_protocol!(5);
     let Some(peer) = peer else { return false };
-    let result: Result<bool, _> = member.ask_peer(peer, disk_test::PATH, &test, disk_test::TIMEOUT).await;
+    let result = member.call(peer, DISK_TEST, &test, disk_test::TIMEOUT).await;
     tracing::debug!(%peer, ?test, ?result, "tested the disk of a peer");
     // An older release does not know the path, so its measurements have to suffice.
-    matches!(result, Ok(true) | Err(CallError::Malformed { .. }))
+    matches!(result, Ok(true) | Err(CallError::OlderPeer { .. }))
 }
 
 fn recent_peers(member: &Member) -> Vec<Arc<Heartbeat>> {

@@ -7,7 +7,7 @@ use holdfast_cluster::shortage::slow_disk_limit_ms;
 use holdfast_wire::pressure::{CallLoad, DiskBacklog, DiskCalls, Resource, Waits};
 
 use super::compare::OwnDisk;
-use super::disk_test::DiskTest;
+use crate::protocol::DiskTest;
 use crate::watchdog::{CallSample, DiskSample};
 
 /// These rounds include a probe of the watchdog, so even an idle node reports a wait.

@@ -10,7 +10,7 @@ use futures::future::join_all;
 use holdfast_cluster::worker::{Activity, Next, Worker};
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{GroupId, NodeId};
-use holdfast_wire::split::{PREPARED, Prepared, Split, SplitProgress};
+use holdfast_wire::split::{Split, SplitProgress};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{ACTIVE_INTERVAL, IDLE_INTERVAL, Splitting, TIMEOUT};
@@ -18,6 +18,7 @@ use crate::coordinator::{propose, push};
 use crate::index::ActiveSplit;
 use crate::index::command::{Command, CommandOutcome, RootCommand};
 use crate::member::Member;
+use crate::protocol::PREPARED;
 
 /// A split that makes no progress for this long is cancelled.
 const STALL_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 8 } else { 600 });
@@ -116,14 +117,9 @@ async fn advance(
         return Ok(());
     }
     let voters = voters_of(member, parent);
-    let alive = voters.iter().filter(|voter| **voter == member.id() || member.peer(**voter).is_some());
+    let alive = voters.iter().filter(|voter| member.is_alive(**voter));
     let asked = alive.map(|voter| async move {
-        match *voter == member.id() {
-            true => Ok((*voter, splitting.prepared(split))),
-            false => {
-                member.ask_peer(*voter, PREPARED, &split, TIMEOUT).await.map(|prepared: Prepared| (*voter, prepared))
-            }
-        }
+        member.call(*voter, PREPARED, &split, TIMEOUT).await.map(|prepared| (*voter, prepared))
     });
     let answers = join_all(asked).await.into_iter().collect::<Result<Vec<_>, _>>()?;
     let ready: Vec<NodeId> = answers.iter().filter(|(_, how)| how.ready && !how.held).map(|(node, _)| *node).collect();

@@ -16,7 +16,7 @@ use holdfast_wire::error::CallError;
 use holdfast_wire::id::GroupId;
 use holdfast_wire::request::{RootRefusal, TrailingField};
 use holdfast_wire::split::{
-    MIDDLE, Prepared, Split, SplitGoal, SplitPoint, SplitPointQuery, SplitProgress, SplitRefusal, SplitRequest,
+    Prepared, Split, SplitGoal, SplitPoint, SplitPointQuery, SplitProgress, SplitRefusal, SplitRequest,
 };
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -26,6 +26,7 @@ use crate::coordinator::{Coordinator, propose};
 use crate::file::Lane;
 use crate::index::command::{CommandOutcome, RootCommand};
 use crate::index::{self, ActiveSplit};
+use crate::protocol::MIDDLE;
 
 pub use driver::SplitDriver;
 pub use prepare::SplitPreparer;
@@ -127,12 +128,7 @@ impl Splitting {
         let first_tracked = TrailingField(Some(root.index().first_tracked_bucket()));
         let query = SplitPointQuery { shard: group, goal: TrailingField(Some(goal)), first_tracked };
         // Ask the leader, because another replica may still be empty or may not have applied the last split.
-        let find = |leader: Arc<NodeLink>, within| async move {
-            match leader.local {
-                true => self.split_point(query).await,
-                false => member.ask_peer(leader.node, MIDDLE, &query, within).await,
-            }
-        };
+        let find = |leader: Arc<NodeLink>, within| member.call(leader.node, MIDDLE, &query, within);
         let found =
             member.router().at_leader(group, SPLIT_POINT_TIMEOUT, Instant::now() + SPLIT_POINT_TIMEOUT, find).await;
         let found = found.map_err(|error| CallError::Unavailable { reason: format!("shard {group}: {error}") })?;

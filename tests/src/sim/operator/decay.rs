@@ -7,8 +7,9 @@
 use std::time::Duration;
 
 use holdfast_replica::file::Files;
+use holdfast_replica::protocol::SCRUB;
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
-use holdfast_wire::scrub::{SCRUB, ScrubCommand, ScrubState};
+use holdfast_wire::scrub::{ScrubCommand, ScrubState};
 use tokio::time::{Instant, sleep};
 
 use super::{ClusterAccess, JobContext};
@@ -67,7 +68,7 @@ impl JobContext {
         for (_, node) in self.with_cluster(|site| site.staying()).await {
             let mut command = ScrubCommand::Start;
             loop {
-                match self.admin.call_node(node, SCRUB, &command, SCRUB_TIMEOUT).await {
+                match self.admin.call(node, SCRUB, &command, SCRUB_TIMEOUT).await {
                     Ok(ScrubState { running: None, .. }) => break,
                     Ok(_) => command = ScrubCommand::Status,
                     Err(_) => {}

@@ -16,9 +16,7 @@ use super::outline::{BlobOutline, table_sum};
 use crate::form::{BlobForm, HeldBlob};
 use crate::format::{self, SUM};
 use crate::fragment::FragmentFooter;
-
-/// The RPC path for reading a fragment from a holder.
-pub const FRAGMENT: &str = "/blob/fragment";
+use crate::protocol::FRAGMENT;
 
 #[derive(Serialize, Deserialize)]
 pub struct FragmentRequest {
@@ -79,6 +77,6 @@ pub async fn request(
     request: FragmentRequest,
     within: Duration,
 ) -> Result<(FragmentResponse, BoxStream<'static, Result<Bytes, CallError>>), CallError> {
-    let (response, payload) = holder.exchange(FRAGMENT, encode(&request), Body::empty(), within).await?;
+    let (response, payload) = holder.exchange(FRAGMENT.route, encode(&request), Body::empty(), within).await?;
     Ok((decode(&response)?, payload.stream))
 }

@@ -5,17 +5,19 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use holdfast_wire::endpoint::Route;
 use holdfast_wire::heartbeat::Heartbeat;
 use holdfast_wire::request::Request;
 use holdfast_wire::service::{Body, Service, ServiceResponse};
 use holdfast_wire::transport::{decode, encode};
 use tokio::time::{Instant, sleep};
 
-use super::rpc::{FRAGMENT, FragmentResponse};
+use super::rpc::FragmentResponse;
 use super::*;
 use crate::HeldBlob;
 use crate::fixtures::{GROUP, bytes};
 use crate::peer::{BlobReadResponse, ReadHead};
+use crate::protocol::FRAGMENT;
 
 const ID: BlobId = BlobId(7);
 const LEN: u64 = 100;
@@ -38,12 +40,12 @@ impl Service for SlowNode {
 
     fn exchange(
         &self,
-        path: &'static str,
+        route: Route,
         head: Bytes,
         _: Body,
         _: Duration,
     ) -> BoxFuture<'static, Result<(Bytes, Body), CallError>> {
-        if path == FRAGMENT {
+        if route == FRAGMENT.route {
             let footer = format::block_sum(ID, 0, &block()).to_le_bytes().to_vec();
             let held = HeldBlob { len: LEN, form: BlobForm::Copy };
             let response = FragmentResponse { held, created_ms: 0, table_sum: table_sum(&footer), footer };

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use holdfast_wire::endpoint::Route;
 use holdfast_wire::erasure::{CodeWidth, FragmentKind, Seat};
 use holdfast_wire::frame::Frames;
 use holdfast_wire::transport::encode;
@@ -13,7 +14,8 @@ use super::local::{CompleteFile, LocalFile};
 use crate::error::BlobError;
 use crate::format::BlobTrailer;
 use crate::fragment::stripes::StripeCutter;
-use crate::peer::{FragmentWriteHead, WRITE, WRITE_FRAGMENT, WriteHead};
+use crate::peer::{FragmentWriteHead, WriteHead};
+use crate::protocol::{WRITE, WRITE_FRAGMENT};
 
 /// A slow client may take longer for a stripe than followers wait for data. They get an idle frame this often, as long as
 /// the client sends anything.
@@ -46,13 +48,13 @@ impl UploadForm {
         }
     }
 
-    /// The path and the head of the request to the follower with this index, of `count` followers.
-    pub(super) fn request(&self, follower: usize, count: usize, blob: WriteHead) -> (&'static str, Bytes) {
+    /// The route and the head of the request to the follower with this index, of `count` followers.
+    pub(super) fn request(&self, follower: usize, count: usize, blob: WriteHead) -> (Route, Bytes) {
         match self {
-            Self::Copies { .. } => (WRITE, encode(&blob)),
+            Self::Copies { .. } => (WRITE.route, encode(&blob)),
             Self::Fragments { len, k, seats } => {
                 let kind = FragmentKind { k: *k, seat: seats[seats.len() - count + follower] };
-                (WRITE_FRAGMENT, encode(&FragmentWriteHead { blob, len: *len, kind }))
+                (WRITE_FRAGMENT.route, encode(&FragmentWriteHead { blob, len: *len, kind }))
             }
         }
     }

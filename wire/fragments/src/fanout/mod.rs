@@ -37,7 +37,8 @@ pub use self::patience::FollowerPace;
 pub use self::state::FollowerRole;
 use self::transfer::FanoutUpload;
 use crate::direct::CopyReason;
-use crate::peer::{DROP, DropHead};
+use crate::peer::DropHead;
+use crate::protocol::DROP;
 
 /// The timeout for notifying followers that an upload failed.
 const DROP_TIMEOUT: Duration = Duration::from_secs(1);
@@ -128,7 +129,7 @@ impl Fanout<'_> {
         let head = encode(&DropHead { group: self.group, id: self.id });
         let mut drops = Vec::new();
         for follower in self.followers {
-            let request = follower.service.exchange(DROP, head.clone(), Body::empty(), DROP_TIMEOUT);
+            let request = follower.service.exchange(DROP.route, head.clone(), Body::empty(), DROP_TIMEOUT);
             drops.push(timeout(DROP_TIMEOUT, request));
         }
         futures::future::join_all(drops).await;

@@ -109,8 +109,8 @@ impl<'a> FanoutUpload<'a> {
             );
             feeds.push(feed);
             cancels.push(dropped.clone());
-            let (path, head) = form.request(index, followers.len(), blob());
-            let sending = follower.service.exchange(path, head, Body::streamed(fed), NO_LIMIT);
+            let (route, head) = form.request(index, followers.len(), blob());
+            let sending = follower.service.exchange(route, head, Body::streamed(fed), NO_LIMIT);
             answers.push(async move {
                 let answer = tokio::select! {
                     biased;

@@ -35,7 +35,11 @@ const DRAIN_MAX: u64 = 256 << 10;
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The handle of a connection, which carries one request at a time.
-pub(super) type Sender = SendRequest<UnsyncBoxBody<Bytes, CallError>>;
+pub(super) struct Sender {
+    pub requests: SendRequest<UnsyncBoxBody<Bytes, CallError>>,
+    /// The newest protocol version of the peer.
+    pub peer_version: u8,
+}
 
 #[derive(Default)]
 pub(super) struct Pool {
@@ -54,8 +58,8 @@ impl Pool {
     /// Takes a connection that is ready for a request. `is_stale` rejects one by the time when it became idle.
     pub async fn take(&self, target: &PeerTarget, is_stale: impl Fn(Instant) -> bool) -> Option<Sender> {
         let mut sender = self.pop(target, is_stale)?;
-        if !sender.is_ready() {
-            timeout(READY_TIMEOUT, sender.ready()).await.ok()?.ok()?;
+        if !sender.requests.is_ready() {
+            timeout(READY_TIMEOUT, sender.requests.ready()).await.ok()?.ok()?;
         }
         Some(sender)
     }
@@ -68,10 +72,10 @@ impl Pool {
 
         let expired = connections.partition_point(|idle| idle.since.elapsed() >= IDLE_TIMEOUT || is_stale(idle.since));
         connections.drain(..expired);
-        connections.retain(|idle| !idle.sender.is_closed());
+        connections.retain(|idle| !idle.sender.requests.is_closed());
 
         let newest = connections.len().checked_sub(1)?;
-        let chosen = connections.iter().rposition(|idle| idle.sender.is_ready()).unwrap_or(newest);
+        let chosen = connections.iter().rposition(|idle| idle.sender.requests.is_ready()).unwrap_or(newest);
         Some(connections.remove(chosen).sender)
     }
 

@@ -12,6 +12,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::*;
+use crate::endpoint::Route;
 use crate::handshake::{ClusterSecret, PeerIdentity};
 use crate::seam::{MemoryNet, Seams};
 use crate::transport::{Client, IdentityProvider, PeerHandler, decode, encode, serve};
@@ -73,7 +74,8 @@ impl Link {
     }
 
     async fn request(&self, path: &'static str, rest: usize, payload: Body) -> Body {
-        self.client.exchange(&target(), path, encode(&rest), payload, Duration::from_secs(1)).await.unwrap().1
+        let route = Route::since(1, path);
+        self.client.exchange(&target(), route, encode(&rest), payload, Duration::from_secs(1)).await.unwrap().1
     }
 
     async fn download(&self, rest: usize) {
@@ -129,11 +131,12 @@ async fn a_request_body_that_ends_after_the_handler_has_dropped_it_keeps_the_con
 async fn a_connection_that_is_about_to_be_ready_is_taken() {
     for (delay, is_taken) in [(READY_TIMEOUT / 2, true), (READY_TIMEOUT * 2, false)] {
         let (near, mut far) = tokio::io::duplex(1024);
-        let (mut sender, connection): (Sender, _) = http1::handshake(TokioIo::new(near)).await.unwrap();
+        let (requests, connection) = http1::handshake(TokioIo::new(near)).await.unwrap();
+        let mut sender = Sender { requests, peer_version: 1 };
         let _driving = AbortOnDropHandle::new(tokio::spawn(connection));
 
         // The connection is not ready until this request has its response.
-        let _response = sender.send_request(http::Request::new(UnsyncBoxBody::default()));
+        let _response = sender.requests.send_request(http::Request::new(UnsyncBoxBody::default()));
         let responding = async {
             far.read_u8().await.unwrap();
             sleep(delay).await;
@@ -153,7 +156,8 @@ async fn a_handshake_does_not_wait_for_its_callers_turn() {
     let link = Link::new().await;
     let target = target();
     let within = Duration::from_secs(60);
-    let mut request = Box::pin(link.client.exchange(&target, "/sized", encode(&1_usize), Body::empty(), within));
+    let route = Route::since(1, "/sized");
+    let mut request = Box::pin(link.client.exchange(&target, route, encode(&1_usize), Body::empty(), within));
     assert!(futures::poll!(&mut request).is_pending());
 
     sleep(Duration::from_secs(5)).await;

@@ -40,6 +40,8 @@ type Waiter = oneshot::Sender<Result<SharedResponse, CallError>>;
 
 /// A connection that multiplexes many requests.
 pub struct SharedConnection {
+    /// The newest protocol version of the peer.
+    pub peer_version: u8,
     ids: AtomicU32,
     /// `None` once the connection is down.
     waiters: Mutex<Option<HashMap<u32, Waiter>>>,
@@ -52,9 +54,10 @@ pub struct SharedConnection {
 
 impl SharedConnection {
     /// Takes over a connection after its handshake. The returned future drives it and must be polled.
-    pub fn new(stream: Box<dyn Connection>) -> (Arc<Self>, impl Future<Output = ()> + Send) {
+    pub fn new(stream: Box<dyn Connection>, peer_version: u8) -> (Arc<Self>, impl Future<Output = ()> + Send) {
         let (outbox, outgoing) = outbox();
         let shared = Arc::new(Self {
+            peer_version,
             ids: AtomicU32::new(0),
             waiters: Mutex::new(Some(HashMap::new())),
             outbox: Mutex::new(Some(outbox)),

@@ -14,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{SHARED_MAX, SharedConnection, SharedResponse, serve_shared};
+use crate::endpoint::Route;
 use crate::error::CallError;
 use crate::handshake::{ClusterSecret, PeerIdentity};
 use crate::seam::{Connection, Listener, MemoryNet, Net, Seams};
@@ -88,7 +89,8 @@ async fn bench() -> Bench {
 impl Bench {
     async fn ask(&self, path: &'static str, number: u64, payload: &'static [u8]) -> Result<Bytes, CallError> {
         let head = Bytes::copy_from_slice(&number.to_le_bytes());
-        let (back, body) = self.client.ask(&self.target, path, head.clone(), payload.into(), WITHIN).await?;
+        let (back, body) =
+            self.client.ask(&self.target, Route::since(1, path), head.clone(), payload.into(), WITHIN).await?;
         assert_eq!(back, head, "the answer to another question");
         body.collect(1 << 20).await
     }
@@ -184,7 +186,7 @@ async fn impatience_does_not_hide_that_a_connection_is_dead() {
     for _ in 0..30 {
         let head = Bytes::copy_from_slice(&0u64.to_le_bytes());
         let within = Duration::from_millis(100);
-        assert!(bench.client.ask(&bench.target, "/echo", head, Bytes::new(), within).await.is_err());
+        assert!(bench.client.ask(&bench.target, Route::since(1, "/echo"), head, Bytes::new(), within).await.is_err());
     }
     let begun = bench.echo.begun.load(Ordering::SeqCst);
     bench.net.heal("near", "far");
@@ -220,7 +222,10 @@ async fn requests_that_wait_less_long_than_a_dial_takes_do_not_cancel_it() {
     let ask = async |number: u64| {
         sleep(Duration::from_millis(20 * number)).await;
         let within = Duration::from_millis(100);
-        client.ask(&bench.target, "/echo", Bytes::from_static(&[0; 8]), Bytes::new(), within).await.is_ok()
+        client
+            .ask(&bench.target, Route::since(1, "/echo"), Bytes::from_static(&[0; 8]), Bytes::new(), within)
+            .await
+            .is_ok()
     };
     let succeeded = futures::future::join_all((0..50).map(ask)).await;
     assert!(!succeeded[0] && succeeded[25..].iter().all(|ok| *ok), "{succeeded:?}");
