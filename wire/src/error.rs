@@ -59,7 +59,7 @@ pub enum CallError {
     /// Not read. The shard was split, and the caller's map does not show it yet.
     #[error("shard {} was split; some of its keys are now in shard {}", .0.parent, .0.child)]
     Moved(Split),
-    /// Nothing was sent: the peer's version in the handshake precedes the request. The caller handles this error itself,
+    /// Nothing was sent: the peer's version in the handshake precedes the request. The caller must handle this error,
     /// because release 0.3.0 cannot decode it.
     #[error("the node runs an older release, and the request needs protocol version {needed}")]
     OlderPeer { needed: u8 },

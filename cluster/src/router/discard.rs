@@ -36,10 +36,8 @@ impl Discards {
             let head = encode(&DropHead { group, id: blob });
             let mut requests = Vec::new();
             for holder in holders {
-                requests.push(timeout(
-                    TIMEOUT,
-                    holder.service().exchange(DROP.route, head.clone(), Body::empty(), TIMEOUT),
-                ));
+                let request = holder.service().exchange(DROP.route, head.clone(), Body::empty(), TIMEOUT);
+                requests.push(timeout(TIMEOUT, request));
             }
             let failures = join_all(requests).await.iter().filter(|response| !matches!(response, Ok(Ok(_)))).count();
             tracing::debug!(%group, %blob, failures, "deleted the files of an unfinished upload");

@@ -1,7 +1,6 @@
 //! Sends the queries of rewinds and undeletes, shard by shard, as [`seals`](super::seals) reads wrapped keys.
 
 use holdfast_wire::error::CallError;
-use holdfast_wire::format::HISTORY_DETAIL_FORMAT;
 use holdfast_wire::history::{HistoryQuery, HistoryResponse};
 use holdfast_wire::placement::HashRange;
 use holdfast_wire::request::{NotRead, Read, Response};
@@ -22,7 +21,7 @@ impl Router {
             Ok(Response::History(response)) => Ok(Some((*response, shard.range))),
             Ok(Response::NotRead(NotRead::NoSuchBucket)) => Err(RouteError::NoSuchBucket),
             Ok(other) => Err(self.core.unexpected_response(&other)),
-            Err(CallError::Malformed { .. }) if !self.core.view().has_format(HISTORY_DETAIL_FORMAT) => Ok(None),
+            Err(CallError::OlderPeer { .. }) => Ok(None),
             Err(error) => Err(RouteError::SlowDown(format!("shard {}: {error}", shard.group))),
         }
     }

@@ -28,14 +28,14 @@ use super::writer::BlobWriter;
 const PREEMPT_AFTER: Duration = Duration::from_secs(1);
 const CLAIM_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Handles [`WRITE`](holdfast_fragments::protocol::WRITE) by storing what the receiver of an upload sends. The blob is on disk before the response. Nothing
+/// Handles `WRITE` by storing what the receiver of an upload sends. The blob is on disk before the response. Nothing
 /// is stored unless the last frame confirms the bytes, or the checksums that this node has computed of them.
 pub async fn serve_write(store: &BlobStore, head: Bytes, payload: Body) -> Result<(Bytes, Body), CallError> {
     let WriteHead { group, id, created_ms } = decode(&head)?;
     write_frames(store, group, id, store.create_copy(group, id, created_ms)?, payload).await
 }
 
-/// Handles [`WRITE_FRAGMENT`](holdfast_fragments::protocol::WRITE_FRAGMENT), with the guarantees of [`serve_write`].
+/// Handles `WRITE_FRAGMENT`, with the guarantees of [`serve_write`].
 pub async fn serve_write_fragment(store: &BlobStore, head: Bytes, payload: Body) -> Result<(Bytes, Body), CallError> {
     let FragmentWriteHead { blob: WriteHead { group, id, created_ms }, len, kind } = decode(&head)?;
     let writer = BlobWriter::create_fragment(&store.0, BlobTrailer { group, id, len, created_ms }, kind)?;
@@ -107,7 +107,7 @@ pub async fn serve_read_from(file: StoredBlob, head: Bytes) -> Result<(Bytes, Bo
     Ok((encode(&BlobReadResponse { len, created_ms: reader.created_ms(), table }), payload))
 }
 
-/// Handles [`DROP`](holdfast_fragments::protocol::DROP) by removing a blob whose upload failed.
+/// Handles `DROP` by removing a blob whose upload failed.
 pub async fn serve_drop(store: &BlobStore, head: Bytes) -> Result<(Bytes, Body), CallError> {
     let DropHead { group, id } = decode(&head)?;
     // A write that has reached the disk still gives the file its name.

@@ -71,7 +71,7 @@ pub fn sources(custody: &Custody, BlobQuery { group, blob }: BlobQuery) -> Vec<P
     sources
 }
 
-/// Handles [`INTACT`](crate::protocol::INTACT). A fragment counts too: a node that asks this way lags, and must not take the blob for lost.
+/// Handles `INTACT`. A fragment counts too: a node that asks this way lags, and must not take the blob for lost.
 pub async fn has_intact_copy(custody: &Custody, ask: BlobQuery) -> Result<bool, CallError> {
     holdfast_wire::needed_for_protocol!(5);
     Ok(intact_form(custody, ask).await?.is_some())

@@ -54,15 +54,6 @@ pub async fn holds_form(
     Ok(held)
 }
 
-async fn form_held_by(
-    custody: &Custody,
-    node: NodeId,
-    blob: BlobQuery,
-    within: Duration,
-) -> Result<Option<HeldBlob>, CallError> {
-    custody.member.call(node, HOLDS_FORM, &blob, within).await
-}
-
 /// The voters that the map gives a group, if they are not its voters yet.
 pub fn next_voters(custody: &Custody, group: GroupId, sets: &[BTreeSet<u64>]) -> Option<Vec<NodeId>> {
     let layout = custody.member.layout();
@@ -105,7 +96,7 @@ pub async fn count(
     let within = deadline.saturating_duration_since(Instant::now()).min(timeout);
     let ask = |node: NodeId| async move {
         let held = match seated {
-            true => form_held_by(custody, node, blob, within).await,
+            true => custody.member.call(node, HOLDS_FORM, &blob, within).await,
             false => Ok(held_by(custody, node, blob, within).await.map(|len| HeldBlob { len, form: BlobForm::Copy })),
         };
         (node, held)
@@ -161,7 +152,7 @@ pub async fn count(
 pub async fn pull(custody: &Custody, blob: BlobQuery, nodes: &[NodeId], deadline: Instant) -> bool {
     let within = deadline.saturating_duration_since(Instant::now());
     let pulls = nodes.iter().map(|&node| async move {
-        custody.member.is_alive(node) && custody.member.call_bounded(node, PULL, &blob, within).await == Ok(true)
+        is_alive(custody, node) && custody.member.call_bounded(node, PULL, &blob, within).await == Ok(true)
     });
     join_all(pulls).await.contains(&true)
 }

@@ -10,6 +10,7 @@ use holdfast_wire::id::{GroupId, NodeId};
 use tokio::time::{Instant, sleep};
 
 use super::Custody;
+use super::holders::is_alive;
 use crate::protocol::{CustodyReport, REPORT};
 
 const TIMEOUT: Duration = Duration::from_millis(700);
@@ -36,7 +37,7 @@ pub fn own(custody: &Custody, group: GroupId) -> Result<CustodyReport, CallError
 
 /// A member's report; `None` if it does not answer.
 pub(super) async fn of(custody: &Custody, group: GroupId, node: NodeId) -> Option<CustodyReport> {
-    if !custody.member.is_alive(node) {
+    if !is_alive(custody, node) {
         return None;
     }
     custody.member.call(node, REPORT, &group, TIMEOUT).await.ok()

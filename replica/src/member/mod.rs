@@ -196,11 +196,6 @@ impl Member {
         own.or_else(|| Some(self.leading_peer(group)?.node.id))
     }
 
-    /// Whether `node` is this node, or another one that is alive.
-    pub fn is_alive(&self, node: NodeId) -> bool {
-        node == self.id() || self.peer(node).is_some()
-    }
-
     /// Sets what serves this node's calls to itself. The handlers need the member, so they are created after it.
     pub fn serve_own_calls(&self, handler: OwnHandler) {
         assert!(self.own_handler.set(handler).is_ok(), "a member has one handler");

@@ -12,7 +12,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use bytes::Bytes;
 use holdfast_cluster::router::Router;
 use holdfast_wire::error::CallError;
 use holdfast_wire::format::BASELINE;
@@ -22,15 +21,15 @@ use holdfast_wire::placement::{GroupPlacement, HashRange, ShardMap};
 use holdfast_wire::request::{JoinReport, Request, Response, RootRequest, TrailingField};
 use holdfast_wire::seam::Random;
 use holdfast_wire::service::{Body, Service};
-use holdfast_wire::transport::{Client, PeerTarget, RemoteReplica, encode};
+use holdfast_wire::transport::{Client, PeerTarget, RemoteReplica};
 use tokio::time::{Instant, timeout};
 
 use super::NodeConfig;
 use super::identity::{IdentityError, InitialLayout, NodeIdentity};
+use super::protocol::{BEGIN, BOOTSTRAP, HELLO};
 use super::stamp::{BootstrapOffer, Hello, IdentityStamp};
 use crate::coordinator::join::{needed_removed_voter, without_quorum};
 use crate::file::Files;
-use crate::node::protocol::{BEGIN, BOOTSTRAP, HELLO};
 use crate::plan::first;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
@@ -340,12 +339,13 @@ async fn join(
 mod tests {
     use std::sync::Arc;
 
+    use bytes::Bytes;
     use futures::FutureExt;
     use futures::future::BoxFuture;
     use holdfast_cluster::membership::Membership;
     use holdfast_wire::handshake::{self, ClusterSecret};
     use holdfast_wire::seam::{MemoryNet, OsRandom, Seams};
-    use holdfast_wire::transport::{IdentityProvider, PeerHandler, serve};
+    use holdfast_wire::transport::{IdentityProvider, PeerHandler, encode, serve};
     use tokio_util::sync::CancellationToken;
     use tokio_util::task::AbortOnDropHandle;
 

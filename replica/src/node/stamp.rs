@@ -143,7 +143,7 @@ impl IdentityStamp {
         *self.restore.lock() = Some(stage);
     }
 
-    /// Handles [`RESTORE_PLAN`](super::RESTORE_PLAN).
+    /// Handles [`RESTORE_PLAN`](super::protocol::RESTORE_PLAN).
     pub(super) fn restore_plan(&self) -> Result<Option<RestorePlan>, CallError> {
         RestorePlan::load(&*self.files, &self.data, &self.name).map_err(CallError::unavailable)
     }
@@ -220,7 +220,7 @@ impl IdentityStamp {
         }
     }
 
-    /// Handles [`HELLO`](super::bootstrap::HELLO).
+    /// Handles [`HELLO`](super::protocol::HELLO).
     pub fn hello(&self) -> Hello {
         let identity = self.identity();
         let begun = identity.as_ref().is_some_and(|it| it.founding.as_ref().is_none_or(|founding| founding.begun));
@@ -233,7 +233,7 @@ impl IdentityStamp {
         Hello { name: self.name.clone(), cluster, begun, refusal, report, restore, newest_format }
     }
 
-    /// Handles [`BOOTSTRAP`](super::bootstrap::BOOTSTRAP) by accepting the identity if the node has none yet.
+    /// Handles [`BOOTSTRAP`](super::protocol::BOOTSTRAP) by accepting the identity if the node has none yet.
     /// Idempotent.
     pub fn found(&self, BootstrapOffer { identity: offered, format }: BootstrapOffer) -> Result<(), CallError> {
         let malformed = |reason: &str| CallError::Malformed { reason: reason.to_owned() };
@@ -248,7 +248,7 @@ impl IdentityStamp {
         }
     }
 
-    /// Handles [`BEGIN`](super::bootstrap::BEGIN).
+    /// Handles [`BEGIN`](super::protocol::BEGIN).
     pub fn begin(&self) -> Result<(), CallError> {
         let Some(mut identity) = self.identity() else {
             return Err(CallError::Malformed { reason: "this node has no identity yet".to_owned() });

@@ -1,4 +1,4 @@
-//! The wire format of Raft messages: a postcard head, followed by the entry payloads as raw bytes.
+//! Converts between openraft's messages and those of the [peer protocol](crate::protocol).
 
 use bytes::{Bytes, BytesMut};
 use holdfast_wire::error::CallError;

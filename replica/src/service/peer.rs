@@ -70,10 +70,13 @@ fn serve_raft(routes: &mut Routes<Handler>) {
     routes.serve_now(APPEND_PROGRESS, |node, group| {
         Ok(node.member.running().get(group).ok().map(|group| group.arrivals.progress()))
     });
-    routes
-        .serve(VOTE, |node, query| async move { node.member.running().get_soon(query.group).await?.vote(query).await });
+    routes.serve(VOTE, |node, query| async move {
+        let group = node.member.running().get_soon(query.group).await?;
+        group.vote(query).await
+    });
     routes.serve(TRANSFER, |node, transfer| async move {
-        node.member.group(transfer.group)?.handle_transfer(&transfer).await
+        let group = node.member.group(transfer.group)?;
+        group.handle_transfer(&transfer).await
     });
     routes.serve(ROUND, round);
     routes.raw(SNAPSHOT.route, |node, head, payload| async move {

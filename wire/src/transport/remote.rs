@@ -107,8 +107,8 @@ impl Service for RemoteReplica {
     }
 }
 
-/// The first protocol version that decodes a request. Those that wait for a format of the cluster need no entry, because
-/// finalizing locks older peers out.
+/// The first protocol version that decodes a request. Those that wait for a format of the cluster need no entry,
+/// because finalizing locks older peers out.
 fn first_version(request: &Request) -> u8 {
     match request {
         Request::Root(RootRequest::Expiry) | Request::AnonymousRoot(RootRequest::Expiry) => 6,

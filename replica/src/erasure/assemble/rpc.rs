@@ -16,7 +16,7 @@ use crate::blob::format::BLOCK;
 use crate::blob::peer::{FetchError, PROGRESS_TIMEOUT};
 use crate::blob::{BlobClaim, BlobForm, BlobStore, StoredBlob, fragment};
 
-/// Handles [`FRAGMENT`](super::FRAGMENT) by describing the local file and streaming the selected blocks, verified.
+/// Handles `FRAGMENT` by describing the local file and streaming the selected blocks, verified.
 /// The first block is verified before the response is sent.
 pub async fn serve_fragment(store: &BlobStore, head: Bytes) -> Result<(Bytes, Body), CallError> {
     let request: FragmentRequest = decode(&head)?;

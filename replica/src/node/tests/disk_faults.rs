@@ -4,6 +4,7 @@ use holdfast_wire::heartbeat::DISK_ERROR;
 
 use super::*;
 use crate::file::{DiskHang, IoFault};
+use crate::protocol::WORKERS;
 
 const HUNG_AFTER: Duration = Duration::from_secs(6);
 
@@ -38,6 +39,20 @@ async fn an_idle_leader_with_a_hung_disk_counts_as_down_until_it_thaws() {
         cluster.whole_again(3).await;
         assert_eq!(cluster.get(hung, bucket, "key", ReadMode::Strong).await, Ok(Some(body)));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_with_a_hung_disk_calls_only_itself() {
+    let cluster = Cluster::start(3, config()).await;
+    let (hung, other) = (cluster.host(0), cluster.host(1).id());
+    cluster.disks[0].hang(DiskHang::Writes);
+    cluster.until("it counts as down", || !is_alive(&cluster, 0)).await;
+
+    let workers = hung.member().call(hung.id(), WORKERS, &(), Duration::ZERO).await;
+    assert!(!workers.unwrap().is_empty());
+    let refused = hung.member().call(other, WORKERS, &(), HUNG_AFTER).await;
+    assert!(matches!(refused, Err(CallError::Unreachable { .. })), "{refused:?}");
+    cluster.disks[0].thaw();
 }
 
 #[tokio::test(start_paused = true)]

@@ -15,6 +15,7 @@ use tokio::task::JoinSet;
 use super::*;
 use crate::file;
 use crate::index::command::Command;
+use crate::protocol::{APPEND_PROGRESS, WORKERS};
 
 impl Cluster {
     /// A gateway of the given protocol version, which follows every node's heartbeats until it is dropped.
@@ -164,6 +165,22 @@ async fn a_command_of_a_newer_format_is_refused_until_the_cluster_is_finalized()
     assert_eq!(cluster.finalize(&[1, 2, 3]).await, Response::Done);
     cluster.until_all_have_format(NEWEST).await;
     propose().await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_of_the_previous_release_gets_no_call_or_request_that_it_does_not_know() {
+    holdfast_wire::needed_for_protocol!(5);
+    let cluster = Cluster::of_releases([NEWEST, BASELINE, BASELINE]).await;
+    let (host, older) = (cluster.host(0), cluster.host(1).id());
+    let refusal = Some(CallError::OlderPeer { needed: 6 });
+
+    let within = Duration::from_secs(3);
+    assert_eq!(host.member().call(older, APPEND_PROGRESS, &GroupId::ROOT, within).await.err(), refusal);
+    assert!(host.member().call(older, WORKERS, &(), within).await.is_ok());
+
+    let remote = RemoteReplica::new(host.member().client().clone(), host.member().peers().target(older).unwrap());
+    assert_eq!(remote.call(Request::Root(RootRequest::Expiry), Body::empty()).await.err(), refusal);
+    assert!(remote.call(Request::View, Body::empty()).await.is_ok());
 }
 
 #[tokio::test(start_paused = true)]

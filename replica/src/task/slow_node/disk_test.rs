@@ -17,7 +17,7 @@ use crate::protocol::DiskTest;
 use crate::report::Reporter;
 use crate::watchdog::{CallSample, unnamed_file};
 
-/// The timeout of that request.
+/// The timeout of a request for a test.
 pub const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A disk passes if it finishes within this time. The test then ends in any case, which bounds its cost.

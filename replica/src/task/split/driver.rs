@@ -117,7 +117,7 @@ async fn advance(
         return Ok(());
     }
     let voters = voters_of(member, parent);
-    let alive = voters.iter().filter(|voter| member.is_alive(**voter));
+    let alive = voters.iter().filter(|voter| **voter == member.id() || member.peer(**voter).is_some());
     let asked = alive.map(|voter| async move {
         member.call(*voter, PREPARED, &split, TIMEOUT).await.map(|prepared| (*voter, prepared))
     });

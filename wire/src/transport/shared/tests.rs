@@ -14,14 +14,15 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{SHARED_MAX, SharedConnection, SharedResponse, serve_shared};
-use crate::endpoint::Route;
+use crate::endpoint::{Endpoint, Route};
 use crate::error::CallError;
-use crate::handshake::{ClusterSecret, PeerIdentity};
+use crate::handshake::{ClusterSecret, PeerIdentity, VERSION};
 use crate::seam::{Connection, Listener, MemoryNet, Net, Seams};
 use crate::service::Body;
 use crate::transport::{Client, IdentityProvider, PeerHandler, PeerTarget, serve};
 
 const WITHIN: Duration = Duration::from_secs(3);
+const ECHO: Route = Route::since(1, "/echo");
 
 /// Echoes after as many milliseconds as the head says; `/long` answers with that many bytes.
 #[derive(Default)]
@@ -186,7 +187,7 @@ async fn impatience_does_not_hide_that_a_connection_is_dead() {
     for _ in 0..30 {
         let head = Bytes::copy_from_slice(&0u64.to_le_bytes());
         let within = Duration::from_millis(100);
-        assert!(bench.client.ask(&bench.target, Route::since(1, "/echo"), head, Bytes::new(), within).await.is_err());
+        assert!(bench.client.ask(&bench.target, ECHO, head, Bytes::new(), within).await.is_err());
     }
     let begun = bench.echo.begun.load(Ordering::SeqCst);
     bench.net.heal("near", "far");
@@ -222,10 +223,7 @@ async fn requests_that_wait_less_long_than_a_dial_takes_do_not_cancel_it() {
     let ask = async |number: u64| {
         sleep(Duration::from_millis(20 * number)).await;
         let within = Duration::from_millis(100);
-        client
-            .ask(&bench.target, Route::since(1, "/echo"), Bytes::from_static(&[0; 8]), Bytes::new(), within)
-            .await
-            .is_ok()
+        client.ask(&bench.target, ECHO, Bytes::from_static(&[0; 8]), Bytes::new(), within).await.is_ok()
     };
     let succeeded = futures::future::join_all((0..50).map(ask)).await;
     assert!(!succeeded[0] && succeeded[25..].iter().all(|ok| *ok), "{succeeded:?}");
@@ -250,10 +248,25 @@ async fn a_frame_that_takes_seconds_on_a_slow_link_is_not_silence() {
     tokio::spawn(trickle(near_read, far_write));
     tokio::spawn(trickle(far_read, near_write));
     tokio::spawn(serve_shared(Box::new(server), Arc::new(Arc::new(Echo::default())), CancellationToken::new()));
-    let (connection, driving) = SharedConnection::new(Box::new(client));
+    let (connection, driving) = SharedConnection::new(Box::new(client), VERSION);
     tokio::spawn(driving);
 
     let deadline = tokio::time::Instant::now() + 10 * WITHIN;
     let response = connection.ask("/echo", vec![0; 8].into(), vec![1; 200_000].into(), deadline).await;
     assert!(matches!(response, Some(Ok(SharedResponse::Here(_, payload))) if payload.len() == 200_000));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_call_that_is_newer_than_the_peer_is_not_sent() {
+    let bench = bench().await;
+    let newer = Client::new(seams(&bench.net, "newer"), ClusterSecret::new("secret").speaking(VERSION + 1));
+
+    for (since, expected, begun) in
+        [(VERSION + 1, Err(CallError::OlderPeer { needed: VERSION + 1 }), 0), (VERSION, Ok([0; 8]), 2)]
+    {
+        let echo = Endpoint::<[u8; 8], [u8; 8]>::since(since, ECHO.path);
+        assert_eq!(newer.call(&bench.target, echo, &[0; 8], WITHIN).await, expected);
+        assert_eq!(newer.call_dedicated(&bench.target, echo, &[0; 8], WITHIN).await, expected);
+        assert_eq!(bench.echo.begun.load(Ordering::SeqCst), begun);
+    }
 }
