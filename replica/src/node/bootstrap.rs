@@ -12,7 +12,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use bytes::Bytes;
 use holdfast_cluster::router::Router;
 use holdfast_wire::error::CallError;
 use holdfast_wire::format::BASELINE;
@@ -22,22 +21,16 @@ use holdfast_wire::placement::{GroupPlacement, HashRange, ShardMap};
 use holdfast_wire::request::{JoinReport, Request, Response, RootRequest, TrailingField};
 use holdfast_wire::seam::Random;
 use holdfast_wire::service::{Body, Service};
-use holdfast_wire::transport::{Client, PeerTarget, RemoteReplica, decode, encode};
+use holdfast_wire::transport::{Client, PeerTarget, RemoteReplica};
 use tokio::time::{Instant, timeout};
 
 use super::NodeConfig;
 use super::identity::{IdentityError, InitialLayout, NodeIdentity};
+use super::protocol::{BEGIN, BOOTSTRAP, HELLO};
 use super::stamp::{BootstrapOffer, Hello, IdentityStamp};
 use crate::coordinator::join::{needed_removed_voter, without_quorum};
 use crate::file::Files;
 use crate::plan::first;
-
-/// The path of a [`Hello`].
-pub const HELLO: &str = "/hello";
-/// The RPC path on which the bootstrapping node sends a [`BootstrapOffer`].
-pub const BOOTSTRAP_PATH: &str = "/found";
-/// The RPC path on which the bootstrapping node announces that every node has stored its identity.
-pub const BEGIN: &str = "/begin";
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout of a join. The root leader may have to query every shard before it responds.
@@ -130,8 +123,7 @@ pub async fn settle(
 
 pub(super) async fn ask_hello(client: &Client, address: &str) -> Result<Hello, CallError> {
     let target = PeerTarget { address: address.to_owned(), cluster: None, node: None };
-    let (head, _) = client.exchange(&target, HELLO, Bytes::new(), Body::empty(), REQUEST_TIMEOUT).await?;
-    decode(&head)
+    client.call_dedicated(&target, HELLO, &(), REQUEST_TIMEOUT).await
 }
 
 /// What a node without an identity does next.
@@ -268,7 +260,7 @@ async fn finish_bootstrap(
         let identity = NodeIdentity { node: node.id, name: node.name.clone(), ..identity.clone() };
         let offer = BootstrapOffer { identity, format: TrailingField(Some(stamp.format.founding())) };
         let target = PeerTarget { address: node.address.clone(), cluster: None, node: None };
-        async move { client.exchange(&target, BOOTSTRAP_PATH, encode(&offer), Body::empty(), REQUEST_TIMEOUT).await }
+        async move { client.call_dedicated(&target, BOOTSTRAP, &offer, REQUEST_TIMEOUT).await }
     });
     for (node, answer) in others.iter().zip(futures::future::join_all(offers).await) {
         if let Err(error) = answer {
@@ -283,7 +275,7 @@ async fn finish_bootstrap(
     // Nodes that miss this message find out by polling.
     let begins = others.iter().map(|node| {
         let target = PeerTarget { address: node.address.clone(), cluster: Some(identity.cluster), node: Some(node.id) };
-        async move { client.exchange(&target, BEGIN, Bytes::new(), Body::empty(), REQUEST_TIMEOUT).await }
+        async move { client.call_dedicated(&target, BEGIN, &(), REQUEST_TIMEOUT).await }
     });
     futures::future::join_all(begins).await;
     Ok(())
@@ -347,12 +339,13 @@ async fn join(
 mod tests {
     use std::sync::Arc;
 
+    use bytes::Bytes;
     use futures::FutureExt;
     use futures::future::BoxFuture;
     use holdfast_cluster::membership::Membership;
     use holdfast_wire::handshake::{self, ClusterSecret};
     use holdfast_wire::seam::{MemoryNet, OsRandom, Seams};
-    use holdfast_wire::transport::{IdentityProvider, PeerHandler, serve};
+    use holdfast_wire::transport::{IdentityProvider, PeerHandler, encode, serve};
     use tokio_util::sync::CancellationToken;
     use tokio_util::task::AbortOnDropHandle;
 
@@ -378,7 +371,7 @@ mod tests {
 
     impl PeerHandler for Founder {
         fn handle(&self, path: &str, _: Bytes, _: Body) -> BoxFuture<'static, Result<(Bytes, Body), CallError>> {
-            assert_eq!(path, HELLO, "a founding node asks for nothing else");
+            assert_eq!(path, HELLO.route.path, "a founding node asks for nothing else");
             let offer = BootstrapOffer { identity: self.offer.clone(), format: Default::default() };
             self.other.found(offer).expect("it is fresh");
             let hello = Hello {
