@@ -258,10 +258,19 @@ fn sync_file_range(file: &fs::File, offset: u64, len: u64, flags: libc::c_uint) 
     }
 }
 
+/// For a call that only prepares a sync. Some sandboxes lack it, such as gVisor, and the sync then does all the work.
+#[cfg(target_os = "linux")]
+fn unsupported_is_fine(result: io::Result<()>) -> io::Result<()> {
+    match result {
+        Err(error) if matches!(error.raw_os_error(), Some(libc::ENOSYS | libc::EOPNOTSUPP)) => Ok(()),
+        result => result,
+    }
+}
+
 /// Waits for the writeback that was [started](File::start_writeback). It gives no durability guarantee.
 pub fn await_writeback(file: &fs::File) -> io::Result<()> {
     #[cfg(target_os = "linux")]
-    return sync_file_range(file, 0, 0, libc::SYNC_FILE_RANGE_WAIT_BEFORE);
+    return unsupported_is_fine(sync_file_range(file, 0, 0, libc::SYNC_FILE_RANGE_WAIT_BEFORE));
     #[cfg(not(target_os = "linux"))]
     return file.start_writeback(0, 0);
 }
@@ -349,7 +358,7 @@ impl File for fs::File {
 
     #[cfg(target_os = "linux")]
     fn start_writeback(&self, offset: u64, len: u64) -> io::Result<()> {
-        sync_file_range(self, offset, len, libc::SYNC_FILE_RANGE_WRITE)
+        unsupported_is_fine(sync_file_range(self, offset, len, libc::SYNC_FILE_RANGE_WRITE))
     }
 
     fn await_writeback(&self) -> io::Result<()> {
@@ -453,6 +462,14 @@ mod tests {
         file.write_all_at(b"bytes", 0).unwrap();
         file.read_ahead(0, 1 << 20).unwrap();
         assert_eq!(RealFiles.read_whole(&dir.path().join("a")).unwrap(), b"bytes");
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn a_missing_writeback_call_is_not_a_failed_sync() {
+        let passes = |code: i32| unsupported_is_fine(Err(io::Error::from_raw_os_error(code))).is_ok();
+        assert!([libc::ENOSYS, libc::EOPNOTSUPP].into_iter().all(passes));
+        assert!(![libc::EIO, libc::ENOSPC, libc::ENOMEM].into_iter().any(passes));
     }
 
     #[test]
