@@ -46,6 +46,7 @@ mod queue;
 mod read_ahead;
 #[cfg(test)]
 mod read_ahead_tests;
+mod read_budget;
 pub mod reader;
 pub mod refill_batch;
 mod set_aside;

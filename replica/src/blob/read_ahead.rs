@@ -15,6 +15,7 @@ use tokio::time::Instant;
 
 use super::error::BlobError;
 use super::lanes::begun;
+use super::read_budget::ReadPermit;
 use super::reader::{BlockFile, BlockSums, READ, block_start};
 use super::store::BlobStoreShared;
 use crate::file::File;
@@ -78,6 +79,22 @@ pub(super) struct ReadAhead<F> {
     is_device_slow: bool,
 }
 
+/// A part of a file that is requested at once.
+struct Window {
+    range: Range<u64>,
+    permit: ReadPermit,
+}
+
+impl Window {
+    /// Blocks until the last byte is cached, so that a client that pauses holds no permit. An error is left to the
+    /// read of that byte's chunk.
+    fn await_arrival(self, file: &dyn File) {
+        if file.read_exact_at(&mut [0], self.range.end - 1).is_ok() {
+            self.permit.arrived();
+        }
+    }
+}
+
 /// A chunk that has been read from the page cache, or is being read on a lane.
 enum StartedChunk {
     Cached(Bytes),
@@ -139,24 +156,34 @@ impl<F: BlockSums> ReadAhead<F> {
     }
 
     /// The window to request for a chunk that is not cached, if any. It has no block beyond the stream's range.
-    fn next_window(&mut self, chunk: &Range<u64>) -> Option<Range<u64>> {
+    fn next_window(&mut self, chunk: &Range<u64>) -> Option<Window> {
         if !self.is_device_slow || chunk.start < self.window_end || chunk.end == self.end {
             return None;
         }
 
         let start = block_start(chunk.start);
-        self.window_end = (start + WINDOW).min(self.inner.block_end(self.end));
-        Some(start..self.window_end)
+        let end = (start + WINDOW).min(self.inner.block_end(self.end));
+        let permit = self.inner.shared.read_budget.try_take(end - start)?;
+        self.window_end = end;
+        Some(Window { range: start..end, permit })
     }
 
-    fn on_lane(&self, range: Range<u64>, window: Option<Range<u64>>) -> BoxFuture<'static, Result<Bytes, BlobError>> {
+    fn on_lane(&self, range: Range<u64>, window: Option<Window>) -> BoxFuture<'static, Result<Bytes, BlobError>> {
         let inner = self.inner.clone();
         async move {
             let shared = inner.shared.clone();
-            if let Some(window) = window {
-                request(&shared, inner.file.clone(), window).await;
+            if let Some(window) = &window {
+                request(&shared, inner.file.clone(), window.range.clone()).await;
             }
-            shared.reading.run(move || inner.read(range)).await
+
+            let read = move || {
+                let chunk = inner.read(range)?;
+                if let Some(window) = window {
+                    window.await_arrival(&*inner.file);
+                }
+                Ok(chunk)
+            };
+            shared.reading.run(read).await
         }
         .boxed()
     }

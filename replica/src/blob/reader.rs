@@ -22,6 +22,7 @@ use super::format::{self, BLOCK, Footer};
 use super::fragment::{self, FragmentFooter, StoredFooter};
 use super::fragment_reader::FragmentReader;
 use super::read_ahead::{self, ExpectedBytes, ReadAhead};
+use super::read_budget::ReadPermit;
 use super::stats::count;
 use super::store::BlobStoreShared;
 use super::stored::StoredBlob;
@@ -108,9 +109,13 @@ impl StoredBlob {
         lookup: InheritedLookup,
         mut expected: ExpectedBytes,
     ) -> Result<Option<Self>, BlobError> {
+        let mut permit = None;
         if let Some((file, file_len)) = open_cached(shared, group, id) {
             // The start is tried first, because a miss in the footer would make the kernel read that first.
             if expected.justifies_one_pass(file_len) && file.read_cached_at(&mut [0], 0).is_err() {
+                permit = shared.read_budget.try_take(file_len);
+            }
+            if permit.is_some() {
                 read_ahead::request(shared, file.clone(), 0..file_len).boxed().await;
                 expected = ExpectedBytes::NONE;
             }
@@ -123,7 +128,7 @@ impl StoredBlob {
         }
 
         let on_lane = shared.clone();
-        let opened = shared.reading.run(move || open(&on_lane, group, id, lookup, expected)).await;
+        let opened = shared.reading.run(move || open(&on_lane, group, id, lookup, expected, permit)).await;
         Self::of_opened(shared, group, id, opened)
     }
 
@@ -234,19 +239,27 @@ impl BlobReader {
     }
 }
 
+/// `permit` covers the file if the caller has requested it already.
 fn open(
     shared: &BlobStoreShared,
     group: GroupId,
     id: BlobId,
     lookup: InheritedLookup,
     expected: ExpectedBytes,
+    permit: Option<ReadPermit>,
 ) -> io::Result<Opened> {
     let Some(file) = shared.file(group, id, lookup)? else { return Ok(Opened::Absent) };
     let file_len = file.len()?;
-    if expected.justifies_one_pass(file_len) {
+    let own_permit = expected.justifies_one_pass(file_len).then(|| shared.read_budget.try_take(file_len)).flatten();
+    if own_permit.is_some() {
         read_ahead::hint(&*file, 0..file_len);
     }
-    read_footer(file, file_len, group, id, |file, tail, at| file.read_exact_at(tail, at))
+
+    let opened = read_footer(file, file_len, group, id, |file, tail, at| file.read_exact_at(tail, at))?;
+    if let Some(permit) = permit.or(own_permit) {
+        permit.arrived();
+    }
+    Ok(opened)
 }
 
 /// A blob's file and its length, if they take no device I/O.

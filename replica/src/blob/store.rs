@@ -31,6 +31,7 @@ use super::pair::DiskPair;
 use super::pins::BlobPins;
 use super::progress::BlobsInProgress;
 use super::queue::{DiskQueue, MOST_JOBS, QueuedLanes};
+use super::read_budget::ReadBudget;
 use super::reader::InheritedLookup;
 use super::set_aside::SetAsideFiles;
 use super::staged::{self, StagingPurpose};
@@ -93,6 +94,7 @@ pub(super) struct BlobStoreShared {
     pub reading: QueuedLanes,
     /// Starts reads ahead, without waiting for their data.
     pub hinting: QueuedLanes,
+    pub read_budget: ReadBudget,
     pub writing: QueuedLanes,
     pub syncing: QueuedLanes,
     /// Reads copies that are about to be coded, and encodes them.
@@ -310,6 +312,7 @@ impl BlobStoreShared {
         Arc::new(Self {
             reading: queued(Lanes::new(&files, "blob-read", options.read_lanes)),
             hinting: queued(Lanes::new(&files, "blob-hint", 2)),
+            read_budget: ReadBudget::default(),
             writing: queued(Lanes::new(&files, "blob-write", options.write_lanes).up_to(MOST_JOBS)),
             syncing: queued(Lanes::new(&files, "blob-sync", options.sync_lanes).up_to(MOST_JOBS)),
             coding: queued(Lanes::background(&files, "blob-code")),
