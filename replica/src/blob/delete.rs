@@ -11,6 +11,8 @@ use super::store::{BlobStore, BlobStoreShared, absent_is_fine};
 
 /// How many files are deleted before other work gets a turn on the lane.
 const BATCH: usize = 100;
+/// How often a directory is deleted while late uploads add files. Another proof would make the voters verify the shard.
+const PASSES: usize = 3;
 
 /// Evidence that no shard relies on some files of this node. Only [`BlobStore::delete`] takes one. The proof for a
 /// failed upload is made here, and all others by `custody::proof`.
@@ -94,9 +96,16 @@ impl BlobStore {
 
     async fn delete_directory(&self, group: GroupId) -> Result<(), BlobError> {
         self.0.prepared.lock().remove(&group);
-        let deleted = self.delete_tree(group).await;
+        let has_late_file = |error: &io::Error| error.kind() == io::ErrorKind::DirectoryNotEmpty;
+        let mut deleted = self.delete_tree(group).await;
+        for _ in 1..PASSES {
+            if deleted.as_ref().is_err_and(has_late_file) {
+                deleted = self.delete_tree(group).await;
+            }
+        }
+
         // A failing disk must not hold up its own drain. The next start finds the directory again.
-        if deleted.as_ref().is_err_and(|error| error.kind() != io::ErrorKind::DirectoryNotEmpty) {
+        if deleted.as_ref().is_err_and(|error| !has_late_file(error)) {
             self.0.directories.lock().remove(&group);
         }
         deleted.map_err(|source| write_error("removing a group's blobs", source))?;

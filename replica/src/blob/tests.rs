@@ -6,9 +6,10 @@ pub mod fixtures;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use futures::FutureExt;
 use holdfast_wire::id::BlobId;
 
-use self::fixtures::{GROUP, Rig, bytes, read};
+use self::fixtures::{GROUP, Rig, bytes, read, until};
 use super::format::BLOCK;
 use super::reader::READ;
 use super::staged::DIRECT_FROM;
@@ -382,6 +383,28 @@ async fn a_group_is_deleted_although_one_directory_takes_several_batches() {
     }
 
     rig.store.delete(super::DeletionProof::directory(GROUP)).await.unwrap();
+    assert!(rig.all_files().is_empty() && rig.store.directories().is_empty());
+}
+
+#[tokio::test]
+async fn a_file_that_arrives_during_the_deletion_of_its_group_is_deleted_too() {
+    const FILES: u128 = 1000;
+    let rig = Rig::new().await;
+    rig.put(B, &bytes(1, 1)).await;
+    for number in 1..FILES {
+        std::fs::write(rig.file(BlobId(B.0 + number)), "content").unwrap();
+    }
+
+    let late = rig.file(BlobId(B.0 + FILES));
+    let mut deletion = rig.store.delete(super::DeletionProof::directory(GROUP)).boxed_local();
+    until(|| {
+        assert!(deletion.as_mut().now_or_never().is_none());
+        std::fs::read_dir(late.parent().unwrap()).unwrap().count() < FILES as usize
+    })
+    .await;
+    std::fs::write(&late, "content").unwrap();
+
+    deletion.await.unwrap();
     assert!(rig.all_files().is_empty() && rig.store.directories().is_empty());
 }
 
