@@ -33,10 +33,16 @@ impl BlobMerge {
         self.pages.retain(|group, _| groups.contains(group));
         let mut heads = BTreeSet::new();
         for &group in groups {
+            let is_known = self.pages.contains_key(&group);
             let page = match self.pages.remove(&group) {
                 Some(page) => page,
                 None => list(group, None)?.into(),
             };
+            // A group that has just arrived has no blobs until its snapshot is installed, so it is listed again.
+            if page.is_empty() && !is_known {
+                continue;
+            }
+
             heads.extend(page.front().map(|(blob, _)| (*blob, group)));
             self.pages.insert(group, page);
             if !is_merged && !heads.is_empty() {
@@ -85,6 +91,14 @@ mod tests {
         assert_eq!(window(&mut merge, &[1, 2], true), [1, 2, 11, 12]);
         assert_eq!(window(&mut merge, &[1, 3], true), [3, 13, 21, 23]);
         assert!(window(&mut merge, &[1, 3], true).is_empty());
+    }
+
+    #[test]
+    fn a_group_that_arrives_before_its_snapshot_is_read_afterwards() {
+        let mut merge = BlobMerge::default();
+        let empty = |_: GroupId, _: Option<BlobId>| Ok::<Vec<(BlobId, u64)>, Infallible>(Vec::new());
+        assert!(merge.next_window(&[GroupId(3)], true, 400, empty).unwrap().is_empty());
+        assert_eq!(window(&mut merge, &[3], true), [3, 13, 23]);
     }
 
     #[test]
