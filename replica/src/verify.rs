@@ -9,7 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use holdfast_wire::erasure::FragmentKind;
-use holdfast_wire::id::{BlobId, GroupId, NodeId};
+use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::seam::Clock;
 
 use crate::blob::{BlobForm, BlobStore, HeldBlob};
@@ -263,11 +263,10 @@ async fn check_blobs(
             }
         }
     }
-    let mut after: Option<BlobId> = None;
-    loop {
-        let page = blobs.list(id, after, PAGE).await.map_err(|error| error.to_string())?;
-        let Some(last) = page.last() else { return Ok(()) };
-        after = Some(last.id);
-        report.orphans += page.iter().filter(|held| !named.contains(&held.id)).count() as u64;
+
+    for prefix in 0..=u8::MAX {
+        let held = blobs.names(id, prefix).await.map_err(|error| error.to_string())?;
+        report.orphans += held.iter().filter(|blob| !named.contains(*blob)).count() as u64;
     }
+    Ok(())
 }

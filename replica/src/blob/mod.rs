@@ -76,7 +76,7 @@ pub use queue::WorkClass;
 pub use read_ahead::ExpectedBytes;
 pub use reader::BlobReader;
 pub use stats::BlobStats;
-pub use store::{BlobOptions, BlobStore, ListedBlob};
+pub use store::{BlobOptions, BlobStore};
 pub use stored::{BlobForm, HeldBlob, StoredBlob};
 pub use verbatim::BlobFileState;
 pub use writer::BlobWriter;

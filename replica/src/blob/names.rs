@@ -21,6 +21,17 @@ impl BlobStore {
         Ok(names.iter().filter_map(|name| name.parse().ok()).collect())
     }
 
+    /// All blobs in `group`'s own directory, in ascending order.
+    #[cfg(test)]
+    pub async fn all_names(&self, group: GroupId) -> Vec<BlobId> {
+        let mut all = Vec::new();
+        for prefix in 0..=u8::MAX {
+            all.extend(self.names(group, prefix).await.unwrap());
+        }
+        all.sort_unstable();
+        all
+    }
+
     /// Those of `blobs` that are in `group`'s own directory, each with the time at which its file was written, in Unix
     /// milliseconds by the file system's clock.
     pub async fn stored_times(&self, group: GroupId, blobs: &[BlobId]) -> Result<Vec<(BlobId, u64)>, BlobError> {

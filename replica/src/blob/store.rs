@@ -67,16 +67,6 @@ impl Default for BlobOptions {
     }
 }
 
-/// A stored blob, as returned by a listing.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ListedBlob {
-    pub id: BlobId,
-    /// The size of the file in bytes. Only its trailer tells the blob's length, since it may be a fragment.
-    pub file_len: u64,
-    /// When this copy was written, Unix milliseconds, by the file system.
-    pub stored_ms: u64,
-}
-
 /// The blobs of this node. Cheap to clone.
 #[derive(Clone)]
 pub struct BlobStore(pub(super) Arc<BlobStoreShared>);
@@ -252,18 +242,6 @@ impl BlobStore {
     /// How many bytes must stay free on a file system of `total` bytes.
     pub fn reserve(&self, total: u64) -> u64 {
         self.0.options.reserve_of(total)
-    }
-
-    /// Lists up to `limit` blobs of a group with ids above `after`, in id order. An empty page is the last one.
-    pub async fn list(
-        &self,
-        group: GroupId,
-        after: Option<BlobId>,
-        limit: usize,
-    ) -> Result<Vec<ListedBlob>, BlobError> {
-        let shared = self.0.clone();
-        let page = self.0.reading.run(move || shared.page(group, after, limit)).await;
-        page.map_err(|source| BlobError::Io { doing: "listing blobs", source })
     }
 
     /// Blobs whose copy here was found bad and has been neither replaced nor removed since.
@@ -470,30 +448,6 @@ impl BlobStoreShared {
             self.note_damage(group, id, source);
         }
         error
-    }
-
-    fn page(&self, group: GroupId, after: Option<BlobId>, limit: usize) -> io::Result<Vec<ListedBlob>> {
-        let mut page = Vec::new();
-        let first = after.map_or(0, |after| (after.0 >> 120) as u8);
-        for prefix in first..=u8::MAX {
-            for entry in self.entries(&self.group_dir(group).join(format!("{prefix:02x}")))? {
-                let Ok(id) = entry.name.parse::<BlobId>() else { continue };
-                if after.is_none_or(|after| id > after) {
-                    page.push(ListedBlob { id, file_len: entry.len, stored_ms: entry.modified_ms });
-                }
-                if page.len() >= limit {
-                    return Ok(page);
-                }
-            }
-        }
-        Ok(page)
-    }
-
-    fn entries(&self, dir: &Path) -> io::Result<Vec<crate::file::DirEntry>> {
-        match self.files.read_dir(dir) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
-            entries => entries,
-        }
     }
 }
 

@@ -340,7 +340,7 @@ async fn replacing_swaps_the_copy_and_clears_its_record() {
 }
 
 #[tokio::test]
-async fn listings_are_paged_in_order_and_per_group() {
+async fn names_and_deletions_are_per_group() {
     let rig = Rig::new().await;
     let ids: Vec<BlobId> = (0..20u128).map(|n| BlobId(n.wrapping_mul(0x77 << 117 | 13))).collect();
     for &id in &ids {
@@ -348,19 +348,9 @@ async fn listings_are_paged_in_order_and_per_group() {
     }
     let other = rig.store.create(holdfast_wire::id::GroupId(2), A).unwrap();
     other.finish().await.unwrap();
-    let (mut listed, mut after) = (Vec::new(), None);
-    loop {
-        let page = rig.store.list(GROUP, after, 3).await.unwrap();
-        assert!(page.len() <= 3);
-        let Some(last) = page.last() else { break };
-        after = Some(last.id);
-        listed.extend(page);
-    }
     let mut sorted = ids.clone();
     sorted.sort();
-    assert_eq!(listed.iter().map(|held| held.id).collect::<Vec<_>>(), sorted);
-    let len = |held: &super::ListedBlob| super::format::len_in(held.file_len);
-    assert!(listed.iter().all(|held| len(held) == Some(held.id.0 as u64 % 100) && held.stored_ms > 0));
+    assert_eq!(rig.store.all_names(GROUP).await, sorted);
 
     rig.store.remove(GROUP, ids[3]).await.unwrap();
     rig.store.remove(GROUP, ids[3]).await.unwrap();
@@ -368,7 +358,7 @@ async fn listings_are_paged_in_order_and_per_group() {
     #[expect(clippy::disallowed_methods, reason = "the store is tested without custody")]
     let proof = super::DeletionProof::directory(GROUP);
     rig.store.delete(proof).await.unwrap();
-    assert_eq!(rig.store.list(GROUP, None, 99).await.unwrap(), []);
+    assert_eq!(rig.store.all_names(GROUP).await, []);
     assert!(rig.store.holds(holdfast_wire::id::GroupId(2), A).await.unwrap());
     rig.put(A, &Bytes::from_static(b"again")).await;
 }

@@ -99,7 +99,7 @@ async fn an_upload_is_nobodys_orphan_before_its_entry_comes() {
         let mut held = 0;
         for node in cluster.running() {
             let host = node.inner.host().expect("it runs");
-            held += host.blobs().list(group, None, 10).await.unwrap().iter().filter(|held| held.id == blob).count();
+            held += usize::from(host.blobs().all_names(group).await.contains(&blob));
         }
         held
     };

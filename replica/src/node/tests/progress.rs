@@ -62,7 +62,7 @@ impl SlowCluster {
 
     /// The number of files on a node, including that of the first object.
     async fn files(&self, at: usize) -> usize {
-        self.cluster.host(at).handler.custody.blobs.list(self.shard, None, 1000).await.unwrap().len()
+        self.cluster.host(at).handler.custody.blobs.all_names(self.shard).await.len()
     }
 }
 
