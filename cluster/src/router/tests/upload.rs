@@ -8,6 +8,8 @@ use bytes::{Bytes, BytesMut};
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt};
 use holdfast_wire::error::CallError;
+use holdfast_wire::format::TIMED_BLOBS_FORMAT;
+use holdfast_wire::heartbeat::Heartbeat;
 use holdfast_wire::id::{BlobId, NodeId};
 use holdfast_wire::service::{Body, ServiceResponse};
 use parking_lot::Mutex;
@@ -81,6 +83,24 @@ async fn all_bytes_arrive_in_order() {
     assert_eq!(blobs(&bench), [blob]);
     let wanted: Vec<u8> = (0..100u8).flat_map(|at| vec![at; CHUNK]).collect();
     assert!(got.lock()[0] == wanted[..]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn blob_ids_have_the_time_only_once_the_cluster_has_their_format() {
+    for (format, is_timed) in [(None, false), (Some(TIMED_BLOBS_FORMAT - 1), false), (Some(TIMED_BLOBS_FORMAT), true)] {
+        let fleet = FakeCluster::new(3, 1);
+        for node in &fleet.nodes {
+            node.say(Heartbeat { cluster_format: format, ..node.heartbeat() });
+        }
+        let bench = bench_of(fleet, None).await;
+        bench.fleet.script(|_, _| take(usize::MAX, Arc::default(), uploaded()));
+
+        let clock = Seams::real().clock;
+        let began_ms = clock.unix_millis();
+        let blob = bench.upload(chunks(1).0).await.unwrap();
+        let has_time = (began_ms..=clock.unix_millis()).any(|ms| BlobId::timed(ms, blob.0) == blob);
+        assert_eq!(has_time, is_timed, "{format:?}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
