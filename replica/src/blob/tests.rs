@@ -6,9 +6,10 @@ pub mod fixtures;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use futures::FutureExt;
 use holdfast_wire::id::BlobId;
 
-use self::fixtures::{GROUP, Rig, bytes, read};
+use self::fixtures::{GROUP, Rig, bytes, read, until};
 use super::format::BLOCK;
 use super::reader::READ;
 use super::staged::DIRECT_FROM;
@@ -339,7 +340,7 @@ async fn replacing_swaps_the_copy_and_clears_its_record() {
 }
 
 #[tokio::test]
-async fn listings_are_paged_in_order_and_per_group() {
+async fn names_and_deletions_are_per_group() {
     let rig = Rig::new().await;
     let ids: Vec<BlobId> = (0..20u128).map(|n| BlobId(n.wrapping_mul(0x77 << 117 | 13))).collect();
     for &id in &ids {
@@ -347,19 +348,9 @@ async fn listings_are_paged_in_order_and_per_group() {
     }
     let other = rig.store.create(holdfast_wire::id::GroupId(2), A).unwrap();
     other.finish().await.unwrap();
-    let (mut listed, mut after) = (Vec::new(), None);
-    loop {
-        let page = rig.store.list(GROUP, after, 3).await.unwrap();
-        assert!(page.len() <= 3);
-        let Some(last) = page.last() else { break };
-        after = Some(last.id);
-        listed.extend(page);
-    }
     let mut sorted = ids.clone();
     sorted.sort();
-    assert_eq!(listed.iter().map(|held| held.id).collect::<Vec<_>>(), sorted);
-    let len = |held: &super::ListedBlob| super::format::len_in(held.file_len);
-    assert!(listed.iter().all(|held| len(held) == Some(held.id.0 as u64 % 100) && held.stored_ms > 0));
+    assert_eq!(rig.store.all_names(GROUP).await, sorted);
 
     rig.store.remove(GROUP, ids[3]).await.unwrap();
     rig.store.remove(GROUP, ids[3]).await.unwrap();
@@ -367,7 +358,7 @@ async fn listings_are_paged_in_order_and_per_group() {
     #[expect(clippy::disallowed_methods, reason = "the store is tested without custody")]
     let proof = super::DeletionProof::directory(GROUP);
     rig.store.delete(proof).await.unwrap();
-    assert_eq!(rig.store.list(GROUP, None, 99).await.unwrap(), []);
+    assert_eq!(rig.store.all_names(GROUP).await, []);
     assert!(rig.store.holds(holdfast_wire::id::GroupId(2), A).await.unwrap());
     rig.put(A, &Bytes::from_static(b"again")).await;
 }
@@ -382,6 +373,28 @@ async fn a_group_is_deleted_although_one_directory_takes_several_batches() {
     }
 
     rig.store.delete(super::DeletionProof::directory(GROUP)).await.unwrap();
+    assert!(rig.all_files().is_empty() && rig.store.directories().is_empty());
+}
+
+#[tokio::test]
+async fn a_file_that_arrives_during_the_deletion_of_its_group_is_deleted_too() {
+    const FILES: u128 = 1000;
+    let rig = Rig::new().await;
+    rig.put(B, &bytes(1, 1)).await;
+    for number in 1..FILES {
+        std::fs::write(rig.file(BlobId(B.0 + number)), "content").unwrap();
+    }
+
+    let late = rig.file(BlobId(B.0 + FILES));
+    let mut deletion = rig.store.delete(super::DeletionProof::directory(GROUP)).boxed_local();
+    until(|| {
+        assert!(deletion.as_mut().now_or_never().is_none());
+        std::fs::read_dir(late.parent().unwrap()).unwrap().count() < FILES as usize
+    })
+    .await;
+    std::fs::write(&late, "content").unwrap();
+
+    deletion.await.unwrap();
     assert!(rig.all_files().is_empty() && rig.store.directories().is_empty());
 }
 
