@@ -104,7 +104,6 @@ pub const SITE_CHANGES_FORMAT: u8 = 5;
 /// Expiry can be [paused](crate::expiry). Every restored or salvaged cluster has at least this format.
 pub const EXPIRY_PAUSE_FORMAT: u8 = 6;
 /// A history records earlier ACLs and tags and the setbacks of the clock, and its changes count toward the usage.
-/// A standby with a history replaces the data of a version that it has lost.
 pub const HISTORY_DETAIL_FORMAT: u8 = 6;
 /// A shard keeps a [timeline](crate::replication::TimelinePosition), and the root group the other site's positions.
 pub const TIMELINE_FORMAT: u8 = 6;

@@ -1,13 +1,11 @@
-//! Finds out whether blobs can be read now, before a rewind or an undelete makes their objects current, and
-//! before a standby with a history replaces them.
+//! Finds out whether blobs can be read now, before a rewind or an undelete makes their objects current.
 //!
 //! A restore reads every file in full. A preview verifies large files only for a limited time. After that, one counts
 //! if it opens and no read or scrub has found it damaged.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
-use futures::future::{join_all, try_join_all};
+use futures::future::try_join_all;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, NodeId};
 use holdfast_wire::race::Race;
@@ -37,7 +35,7 @@ pub async fn unreadable(
     let mut verdicts = Vec::new();
     for batch in blobs.chunks(CONCURRENCY) {
         let checks: Vec<_> =
-            batch.iter().map(|blob| is_readable(custody, group, *blob, read_until, must_read, is_quorum)).collect();
+            batch.iter().map(|blob| is_readable(custody, group, *blob, read_until, must_read)).collect();
         verdicts.extend(try_join_all(checks).await?);
     }
 
@@ -45,31 +43,12 @@ pub async fn unreadable(
     Ok(verdicts.iter().all(Option::is_some).then(|| unreadable.map(|(blob, _)| *blob).collect()))
 }
 
-/// A blob that the voters can neither supply nor rebuild. None counts while a voter does not respond.
-pub async fn first_lost(custody: &Custody, group: &RaftGroup, blobs: &[BlobId], read_time: Duration) -> Option<BlobId> {
-    let read_until = Instant::now() + read_time;
-    for batch in blobs.chunks(CONCURRENCY) {
-        let checks: Vec<_> =
-            batch.iter().map(|blob| is_readable(custody, group, *blob, read_until, false, is_everybody)).collect();
-        if let Some(at) = join_all(checks).await.iter().position(|verdict| matches!(verdict, Ok(Some(false)))) {
-            return Some(batch[at]);
-        }
-    }
-    None
-}
-
-fn is_everybody(sets: &[BTreeSet<u64>], have: &[NodeId]) -> bool {
-    !sets.is_empty() && sets.iter().flatten().all(|voter| have.contains(&NodeId(*voter)))
-}
-
-/// `is_enough` decides whether the voters that have responded can declare the blob unreadable.
 async fn is_readable(
     custody: &Custody,
     group: &RaftGroup,
     blob: BlobId,
     read_until: Instant,
     must_read: bool,
-    is_enough: fn(&[BTreeSet<u64>], &[NodeId]) -> bool,
 ) -> Result<Option<bool>, CallError> {
     let file = BlobQuery { group: group.id(), blob };
     let probe = || Probe { file, read_time: read_until.saturating_duration_since(Instant::now()), must_read };
@@ -103,7 +82,7 @@ async fn is_readable(
     if is_being_read {
         return Ok(None);
     }
-    if !is_enough(&group.membership().sets, &responded) {
+    if !is_quorum(&group.membership().sets, &responded) {
         return Err(CallError::unavailable("too few voters have reported whether they have an object's data"));
     }
     Ok(Some(false))

@@ -86,7 +86,6 @@ fn of_write(write: &Write) -> u8 {
         | Write::Undelete(_) => 1,
         Write::Ingest(_) => 2,
         Write::Replicate(step) if step.is_move() => 4,
-        Write::Replicate(step) if step.is_replacement() => HISTORY_DETAIL_FORMAT,
         Write::Replicate(_) | Write::Differs(_) | Write::Rewrap(_) => 3,
         Write::Rewind(_) => REWIND_FORMAT,
         Write::RestrictedRewind(..) => HISTORY_DETAIL_FORMAT,

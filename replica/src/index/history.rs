@@ -7,7 +7,7 @@ use holdfast_wire::history::{
     ActivityQuery, ChangeCounts, HistoryPosition, HistoryResponse, HistoryState, HistoryUsage, PAGE_INLINE_BYTES,
     PlannedStep, RewindPlan, RewindQuery, RewindStep, SLOTS_MAX,
 };
-use holdfast_wire::id::{BlobId, BucketId, ObjectKey, Seq};
+use holdfast_wire::id::{BucketId, ObjectKey, Seq};
 use holdfast_wire::object::{Object, PieceSource};
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::recovery::{ClockSetback, ObjectAccess, RestoredObject, StepDetail};
@@ -19,7 +19,7 @@ use super::key::{self, Table};
 use super::record::{self, KeyChange, LastChange};
 use super::rows::{GroupRows, read};
 use super::setbacks::{Setbacks, is_setback, newest_ms};
-use super::{Index, IndexError, IndexReader, versions};
+use super::{Index, IndexError, IndexReader};
 
 /// A page of a plan ends after this many rows, or this many steps. Tests use fewer, so that their plans have pages.
 const PAGE_ROWS: usize = if cfg!(test) { 7 } else { 8000 };
@@ -79,17 +79,6 @@ impl Index {
 }
 
 impl IndexReader {
-    /// The blobs of a current or noncurrent version.
-    pub fn version_blobs(&self, bucket: BucketId, key: &ObjectKey, seq: Seq) -> Result<Vec<BlobId>, IndexError> {
-        let version = versions::by_seq(self.rows(), bucket, key.as_str().as_bytes(), seq)?;
-        let pieces = version.into_iter().flat_map(|version| version.detail.pieces);
-        let blobs = pieces.filter_map(|piece| match piece.source {
-            PieceSource::Blob(blob) => Some(blob),
-            PieceSource::Inline(_) => None,
-        });
-        Ok(blobs.collect())
-    }
-
     /// The states of those of these buckets that have a history.
     pub fn history_states(&self, buckets: &[BucketId]) -> Result<Vec<(BucketId, HistoryState)>, IndexError> {
         let found: Result<Vec<_>, _> = buckets.iter().map(|bucket| states(self.rows(), Some(*bucket))).collect();

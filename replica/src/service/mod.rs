@@ -8,7 +8,6 @@ mod feed;
 mod format;
 mod history;
 mod join;
-mod lost_version;
 mod object_body;
 mod peer;
 mod place;

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use super::admission::{self, Admission};
 use super::repeat::{self, Attempt};
-use super::{Handler, backstop, lost_version};
+use super::{Handler, backstop};
 use crate::coordinator::quota;
 use crate::custody::ack_all::{self, CommittedWrite, Destination};
 use crate::custody::share;
@@ -102,9 +102,6 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
             // Propose it regardless: it may be a retry of a request that succeeded, or need less than the estimate.
             full = !Box::pin(quota::ask(&handler.member, &bucket, group.id(), need, deadline)).await?;
         }
-    }
-    if let Write::Replicate(step) = &mut write {
-        Box::pin(lost_version::confirm(&handler.custody, &group, &bucket, step)).await?;
     }
     let request = (!PlantedBug::AppliedTwice.is_planted()).then_some(id);
     let body_len = write.new_body().map_or(0, NewBody::len);

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Era, SiteId};
-use crate::id::{BlobId, BucketId, ObjectKey, Seq, UploadId, VersionId};
+use crate::id::{BucketId, ObjectKey, Seq, UploadId, VersionId};
 use crate::lock::ObjectLock;
 use crate::object::{NewBody, Object};
 
@@ -69,22 +69,6 @@ pub enum ReplicaContent {
     /// The concatenated parts of an unencrypted upload that is owned by [`STAGING`](crate::migration::STAGING). They must be
     /// numbered from 1 without a gap, and need not match the object's own parts.
     Parts(UploadId),
-    /// Bytes that replace a version although the standby has a history, because its leader has found one of the
-    /// version's blobs lost. No partner can send this. Requires format 6.
-    Replacement {
-        lost: BlobId,
-        content: Box<ReplicaContent>,
-    },
-}
-
-impl ReplicaContent {
-    fn body(&self) -> Option<&NewBody> {
-        match self {
-            Self::Body(body) => Some(body),
-            Self::Replacement { content, .. } => content.body(),
-            Self::Known | Self::Parts(_) => None,
-        }
-    }
 }
 
 impl ReplicaWrite {
@@ -101,14 +85,12 @@ impl ReplicaWrite {
         matches!(self.step, ReplicaStep::Moved { .. })
     }
 
-    /// Whether its content is a [`ReplicaContent::Replacement`].
-    pub fn is_replacement(&self) -> bool {
-        self.version().is_some_and(|version| matches!(version.content, ReplicaContent::Replacement { .. }))
-    }
-
     /// The body that the entry carries or references.
     pub fn body(&self) -> Option<&NewBody> {
-        self.version()?.content.body()
+        match &self.version()?.content {
+            ReplicaContent::Body(body) => Some(body),
+            ReplicaContent::Known | ReplicaContent::Parts(_) => None,
+        }
     }
 }
 

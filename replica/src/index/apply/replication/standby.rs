@@ -2,7 +2,7 @@
 //!
 //! The primary decides about governance retentions and legal holds, because it could lift them anyway. It cannot remove,
 //! replace or release what a compliance retention holds here, nor replace the data of a version if the standby has a
-//! history, unless that data is lost.
+//! history.
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Versioning;
@@ -12,7 +12,7 @@ use holdfast_wire::feed::ChangeKind;
 use holdfast_wire::format::LIFECYCLE_FORMAT;
 use holdfast_wire::id::{ObjectKey, Seq, VersionId};
 use holdfast_wire::lock::ObjectLock;
-use holdfast_wire::object::{Detail, Object, Piece, PieceSource};
+use holdfast_wire::object::{Detail, Object, Piece};
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::replication::{
     Era, ReplicaContent, ReplicaRefusal, ReplicaStep, ReplicaVersion, ReplicaWrite, ReplicationLink,
@@ -101,25 +101,16 @@ impl StandbyKey<'_, '_> {
 
     fn store(&mut self, ReplicaVersion { mut object, content, damaged }: ReplicaVersion) -> Result<Object, ApplyError> {
         let (bucket, key, seq) = (self.bucket.id, self.key, object.summary.seq);
-        let (lost, content) = match content {
-            ReplicaContent::Replacement { lost, content } => (Some(PieceSource::Blob(lost)), *content),
-            content => (None, content),
-        };
         let known = version::find_by_seq(self.draft, bucket, key, seq)?;
         if let Some(known) = &known {
             if !damaged && has_same_data(&known.object, &object) {
                 return self.amend(known, object.detail, &content);
             }
             self.check_removable(&known.object)?;
-            let is_lost = known.object.detail.pieces.iter().any(|piece| Some(piece.source) == lost);
-            if is_lost && has_same_data(&known.object, &object) {
-                // The history's changes name the version by its sequence number, which the new data keeps.
-                version::destroy(self.draft, bucket, key, known)?;
-            } else if history::is_on(self.draft, bucket) && !known.object.summary.marker {
+            if history::is_on(self.draft, bucket) && !known.object.summary.marker {
                 return Err(Refusal::HeldByHistory.into());
-            } else {
-                version::remove(self.draft, bucket, key, known)?;
             }
+            version::remove(self.draft, bucket, key, known)?;
         }
         match self.in_history(seq)? {
             Some(retained) => self.revive(&mut object, retained, &content)?,
@@ -177,10 +168,7 @@ impl StandbyKey<'_, '_> {
         let seal = match (&before.seal, seal) {
             (Some(own), Some(new)) if own.by.kms() != new.by.kms() => match content {
                 ReplicaContent::Known if !new.wrapped.is_empty() => Some(new),
-                ReplicaContent::Known
-                | ReplicaContent::Body(_)
-                | ReplicaContent::Parts(_)
-                | ReplicaContent::Replacement { .. } => {
+                ReplicaContent::Known | ReplicaContent::Body(_) | ReplicaContent::Parts(_) => {
                     return Err(ReplicaRefusal::NeedsKey.into());
                 }
             },
@@ -218,7 +206,6 @@ impl StandbyKey<'_, '_> {
             ReplicaContent::Known => Vec::new(),
             ReplicaContent::Body(body) => take_body(self.draft, body)?,
             ReplicaContent::Parts(upload) => multipart::take_pieces(self.draft, self.bucket, self.key, upload)?,
-            ReplicaContent::Replacement { content, .. } => return self.take_content(object, *content),
         };
         match pieces.iter().map(|piece| piece.len).sum::<u64>() == object.stored_len() {
             true => Ok(pieces),
