@@ -138,7 +138,7 @@ pub const TRAFFIC_FIND: Endpoint<(), Vec<TrafficSlot>> = Endpoint::since(5, "/tr
 pub const SIGN_IN: Endpoint<SignInRequest, SignInState> = Endpoint::since(4, "/keys/sign-in");
 pub const KEYS_PUBLISH: Endpoint<KeyReport, ()> = Endpoint {
     route: Route::since(3, "/keys/publish"),
-    request: Codec { encode: |report| encode(&report.message()), decode: KeyReport::decode },
+    request: Codec { encode: |report: &KeyReport| encode(&report.message()), decode: KeyReport::decode },
     response: Codec::POSTCARD,
 };
 pub const KEYS_FIND: Endpoint<(), FoundReports> = Endpoint {
