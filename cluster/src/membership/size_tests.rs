@@ -4,7 +4,7 @@ use holdfast_wire::heartbeat::{AppliedHash, DurableMark, GroupStatus, Layout, No
 use holdfast_wire::id::{Epoch, GroupId};
 use holdfast_wire::placement::{GroupPlacement, HashRange, ShardMap};
 use holdfast_wire::service::Body;
-use holdfast_wire::transport::{CHANGES, read_heartbeats, serve_heartbeats};
+use holdfast_wire::transport::{read_heartbeats, serve_heartbeats};
 
 use super::*;
 use crate::fake::{FakeCluster, info};
@@ -83,7 +83,7 @@ async fn costs(rounds: &[Vec<Heartbeat>]) -> Vec<(u64, u64)> {
     let sizes = Arc::new(Mutex::new(0));
     let open = |node: usize| {
         let sent: Vec<Heartbeat> = rounds.iter().map(|round| round[node].clone()).collect();
-        let ((_, body), sizes) = (serve_heartbeats(CHANGES, futures::stream::iter(sent).boxed()), sizes.clone());
+        let ((_, body), sizes) = (serve_heartbeats(futures::stream::iter(sent).boxed()), sizes.clone());
         let counted = body.stream.inspect(move |record| *sizes.lock() += record.as_ref().unwrap().len() as u64);
         read_heartbeats(Body::streamed(counted)).boxed()
     };

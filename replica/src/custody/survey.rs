@@ -65,7 +65,7 @@ impl BlobSurvey {
 }
 
 /// Judges a blob that this node has failed to fetch or rebuild.
-pub async fn judge(custody: &Custody, group: &RaftGroup, blob: BlobId, _coded: bool) -> RepairOutcome {
+pub async fn judge(custody: &Custody, group: &RaftGroup, blob: BlobId) -> RepairOutcome {
     verdict(custody, group, blob).await.unwrap_or(RepairOutcome::Failed)
 }
 

@@ -71,7 +71,7 @@ impl FormerDisk {
     /// Handles a request of a peer. No response lets the disk count as a copy or as a vote.
     pub async fn respond(self: Arc<Self>, path: String, head: Bytes) -> Result<(Bytes, Body), CallError> {
         match path.as_str() {
-            path if path == HEARTBEATS.path => Ok(serve_heartbeats(&head, repeated(self.heartbeat.clone()))),
+            path if path == HEARTBEATS.path => Ok(serve_heartbeats(repeated(self.heartbeat.clone()))),
             path if READ.has_path(path) => peer::serve_read(&self.blobs, head).await,
             path if READ_VERBATIM.has_path(path) => verbatim::serve(&self.blobs, head).await,
             path if FRAGMENT.has_path(path) => assemble::serve_fragment(&self.blobs, head).await,

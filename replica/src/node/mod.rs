@@ -538,7 +538,7 @@ impl PeerHandler for NodeInner {
             Ok(life) => until(life, self.answer_peer(path, head, payload)).boxed(),
             // A crashed node still reports its identity.
             Err(_) if path == HEARTBEATS.path => {
-                futures::future::ready(Ok(serve_heartbeats(&head, self.heartbeats()))).boxed()
+                futures::future::ready(Ok(serve_heartbeats(self.heartbeats()))).boxed()
             }
             Err(error) => futures::future::ready(Err(error)).boxed(),
         }

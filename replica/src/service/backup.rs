@@ -83,7 +83,7 @@ async fn whole_blob(handler: &Handler, group: GroupId, blob: BlobId) -> ServiceR
     Ok((Response::Done, Body { len: Some(content.len), stream: stream.boxed() }))
 }
 
-/// Handles [`BLOB_LOSS`](holdfast_wire::backup::BLOB_LOSS).
+/// Handles [`BLOB_LOSS`](crate::protocol::BLOB_LOSS).
 pub async fn blob_loss(handler: &Handler, (group, blob): (GroupId, BlobId)) -> Result<Option<bool>, CallError> {
     let shard = handler.member.group(group)?;
     // A survey reads what is left of the blob, which for a large one takes longer than the caller waits.
@@ -91,7 +91,6 @@ pub async fn blob_loss(handler: &Handler, (group, blob): (GroupId, BlobId)) -> R
         return Ok(Some(true));
     }
 
-    let is_coded = !shard.index().coding().seats.is_empty();
-    let outcome = survey::judge(&handler.custody, &shard, blob, is_coded).await;
+    let outcome = survey::judge(&handler.custody, &shard, blob).await;
     Ok(matches!(outcome, RepairOutcome::Lost | RepairOutcome::Unreachable).then_some(outcome == RepairOutcome::Lost))
 }

@@ -55,7 +55,7 @@ pub fn serve_own_calls(handler: &Arc<Handler>) {
 pub fn routes() -> Routes<Handler> {
     let mut routes = Routes::<Handler>::default();
     routes.raw(CALL.route, call);
-    routes.raw(HEARTBEATS, |node, head, _| ready(Ok(serve_heartbeats(&head, node.reporter.heartbeats()))));
+    routes.raw(HEARTBEATS, |node, _, _| ready(Ok(serve_heartbeats(node.reporter.heartbeats()))));
     serve_raft(&mut routes);
     serve_coordination(&mut routes);
     serve_transfers(&mut routes);

@@ -28,10 +28,10 @@ use crate::service::Body;
 use crate::shared_list::SharedList;
 use crate::trailing::OmittedField;
 
-/// Takes and returns the head [`CHANGES`]. The response's payload is an endless stream of heartbeats.
+/// Takes and returns the head `CHANGES`. The response's payload is an endless stream of heartbeats.
 pub const HEARTBEATS: Route = Route::since(1, "/heartbeats");
 /// The head of every request and response. Release 0.3.0 uses another form of records without it.
-pub const CHANGES: &[u8] = &[2];
+pub(super) const CHANGES: &[u8] = &[2];
 /// A heartbeat stream is considered dead after this much silence.
 const SILENCE: Duration = Duration::from_millis(1500);
 /// Maximum size of a heartbeat, in bytes.
@@ -49,8 +49,8 @@ struct HeartbeatTrailer {
     may_bootstrap: bool,
 }
 
-/// Serves a request to [`HEARTBEATS`], whose head is always [`CHANGES`].
-pub fn serve_heartbeats(_head: &[u8], heartbeats: BoxStream<'static, Heartbeat>) -> (Bytes, Body) {
+/// Serves a request to [`HEARTBEATS`], whose head is always `CHANGES`.
+pub fn serve_heartbeats(heartbeats: BoxStream<'static, Heartbeat>) -> (Bytes, Body) {
     let mut baseline = Baseline::default();
     let records = heartbeats.map(move |mut heartbeat| {
         let changes = encode(&baseline.advance(&mut heartbeat));
@@ -190,7 +190,7 @@ mod tests {
 
     async fn records(said: &[Heartbeat]) -> Vec<Bytes> {
         let said = said.to_vec();
-        let (_, body) = serve_heartbeats(CHANGES, futures::stream::iter(said).boxed());
+        let (_, body) = serve_heartbeats(futures::stream::iter(said).boxed());
         body.stream.map(Result::unwrap).collect().await
     }
 

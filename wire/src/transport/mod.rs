@@ -26,7 +26,7 @@ use crate::service::Body;
 
 pub use address_book::{AddressBook, AddressHint, Announcement, ReachReport};
 pub use client::{Client, PeerTarget};
-pub use heartbeats::{CHANGES, HEARTBEATS, read_heartbeats, serve_heartbeats};
+pub use heartbeats::{HEARTBEATS, read_heartbeats, serve_heartbeats};
 pub use log_throttle::LogThrottle;
 pub use remote::{CALL, RemoteReplica, read_call, serve_call};
 pub use server::{IdentityProvider, PeerHandler, serve};

@@ -26,7 +26,7 @@ impl PeerHandler for Peer {
         let node = self.0.clone();
         let call = CALL.has_path(path);
         async move {
-            if call { serve_call(node, head, payload).await } else { Ok(serve_heartbeats(&head, node.heartbeats())) }
+            if call { serve_call(node, head, payload).await } else { Ok(serve_heartbeats(node.heartbeats())) }
         }
         .boxed()
     }

@@ -59,7 +59,7 @@ async fn transfer(custody: &Custody, group: &RaftGroup, blob: BlobId, corrupt: b
                 if corrupt {
                     tracing::warn!(group = %ask.group, %blob, %error, "failed to replace a corrupt blob; will retry");
                 }
-                return Box::pin(survey::judge(custody, group, blob, false)).await;
+                return Box::pin(survey::judge(custody, group, blob)).await;
             }
         }
     }
@@ -69,7 +69,7 @@ async fn transfer(custody: &Custody, group: &RaftGroup, blob: BlobId, corrupt: b
     tracing::debug!(group = %ask.group, %blob, %error, "failed to rebuild this node's share of a blob; will retry");
     match error {
         RefillError::Claimed | RefillError::NoSeat => RepairOutcome::Expected,
-        RefillError::Unavailable(_) => Box::pin(survey::judge(custody, group, blob, true)).await,
+        RefillError::Unavailable(_) => Box::pin(survey::judge(custody, group, blob)).await,
         _ => RepairOutcome::Failed,
     }
 }
