@@ -70,7 +70,7 @@ impl BlobStore {
         progress
     }
 
-    /// Handles [`PROGRESS`](holdfast_fragments::progress::PROGRESS).
+    /// Handles [`PROGRESS`](holdfast_fragments::protocol::PROGRESS).
     pub fn idle_time(&self, blob: BlobId) -> Option<Duration> {
         let progress = self.0.in_progress.0.lock().get(&blob)?.clone();
         Some(progress.upgrade()?.advanced().elapsed())

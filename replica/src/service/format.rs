@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use super::Handler;
 
-/// Handles [`FORMAT_REPORT`](holdfast_wire::format::FORMAT_REPORT). The root group must have committed `cluster_format`.
+/// Handles [`FORMAT_REPORT`](crate::protocol::FORMAT_REPORT). The root group must have committed `cluster_format`.
 pub fn report(handler: &Handler, cluster_format: u8) -> Result<FormatReport, CallError> {
     let format = &handler.coordinator.format;
     format.adopt(cluster_format).map_err(CallError::unavailable)?;

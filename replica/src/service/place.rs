@@ -67,7 +67,7 @@ pub async fn handle(
     make_in_turn(handler, request, false, deadline).await
 }
 
-/// Handles [`NEXT_NODE_ID`](crate::plan::change::NEXT_NODE_ID).
+/// Handles [`NEXT_NODE_ID`](crate::protocol::NEXT_NODE_ID).
 pub async fn next_node_id(handler: &Handler) -> Result<NodeId, CallError> {
     let root = handler.member.group(GroupId::ROOT)?;
     root.confirm(Instant::now() + super::DEFAULT_TIMEOUT).await?;

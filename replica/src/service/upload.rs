@@ -96,7 +96,7 @@ pub async fn upload(handler: &Handler, id: GroupId, blob: BlobId, body: Body) ->
     Ok(Response::Uploaded { holders: nodes })
 }
 
-/// Handles [`PLAN`](holdfast_fragments::direct::PLAN). A gateway that gets no plan sends the whole body to [`upload`],
+/// Handles `PLAN`. A gateway that gets no plan sends the whole body to [`upload`],
 /// which counts the reason.
 pub fn plan(handler: &Handler, request: PlanRequest) -> Result<Option<DirectPlan>, CallError> {
     let group = handler.member.group(request.group)?;
@@ -104,7 +104,7 @@ pub fn plan(handler: &Handler, request: PlanRequest) -> Result<Option<DirectPlan
     Ok(direct::plan(&handler.erasure, &group, Some(request.len)).ok())
 }
 
-/// Handles [`FALL_BACK`](holdfast_fragments::direct::FALL_BACK). The leader takes no gateway's word for the holders, so
+/// Handles `FALL_BACK`. The leader takes no gateway's word for the holders, so
 /// they are not recorded.
 pub async fn serve_fallback(handler: &Handler, fallback: Fallback) -> Result<Vec<NodeId>, CallError> {
     handler.custody.blobs.count_dropped_followers(fallback.voters.len().saturating_sub(fallback.holders.len()));

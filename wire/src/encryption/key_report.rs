@@ -113,7 +113,7 @@ impl FoundReports {
         Ok(Self { reports, complete })
     }
 
-    /// The response of [`GATEWAY_WORKERS`](crate::worker::GATEWAY_WORKERS).
+    /// The response of `GATEWAY_WORKERS`.
     pub fn encode_with_workers(&self) -> Bytes {
         let reports: Vec<_> = self.reports.iter().map(|(report, age)| (report.with_workers(), age)).collect();
         encode(&(reports, self.complete))
