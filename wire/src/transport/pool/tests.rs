@@ -147,7 +147,7 @@ async fn a_connection_that_is_about_to_be_ready_is_taken() {
         let target = target();
         pool.idle.lock().insert(target.clone(), vec![IdleConnection { sender, since: Instant::now() }]);
         let (taken, ()) = tokio::join!(pool.take(&target, |_| false), responding);
-        assert_eq!(taken.map(|sender| sender.is_ready()), is_taken.then_some(true));
+        assert_eq!(taken.map(|sender| sender.requests.is_ready()), is_taken.then_some(true));
     }
 }
 

@@ -286,7 +286,7 @@ const TRAILERS: &[(&str, Change, &[Refusal])] = &[
         "no trailer",
         |u| {
             let frames = u.frames();
-            let text = frames.windows(21).position(|window| window == b"\r\nx-amz-checksum-crc32"[..21].as_ref());
+            let text = frames.windows(21).position(|window| window == &b"\r\nx-amz-checksum-crc32"[..21]);
             let end = text.map_or(frames.len(), |at| at + 2);
             u.raw = Some([&frames[..end], b"\r\n"].concat());
         },
