@@ -11,6 +11,7 @@ use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt};
 use holdfast_wire::bucket::{AckMode, Bucket, BucketState};
 use holdfast_wire::configuration::BucketChange;
+use holdfast_wire::endpoint::{PeerResponse, Route};
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::{CLOCK_UNKNOWN, GroupStatus, Heartbeat, Layout, Load, NodeInfo, RaftRole};
 use holdfast_wire::id::{BucketId, BucketName, ClusterId, Epoch, GroupId, NodeId, Seq};
@@ -373,6 +374,11 @@ impl FakeNode {
 }
 
 impl Service for FakeNode {
+    /// Responds like a node whose release precedes the call.
+    fn exchange(&self, route: Route, _: Bytes, _: Body, _: Duration) -> BoxFuture<'static, PeerResponse> {
+        async move { Err(CallError::OlderPeer { needed: route.since }) }.boxed()
+    }
+
     fn call(&self, request: Request, body: Body) -> BoxFuture<'static, ServiceResponse> {
         self.calls.lock().push(request.clone());
         let reply = match self.script.lock().as_mut() {

@@ -425,6 +425,12 @@ class Running(Case):
         bucket, key = stage.bound(later)
         user = f"obc-{api.get(later)['metadata']['uid']}"
 
+        # Binding a claim queues it once more. That job must end first, or it finds the claim gone and revokes the key.
+        barrier = stage.claim("restored/barrier", "delete", bucketName="restored-barrier")
+        stage.bound(barrier)
+        api.delete(barrier)
+        stage.gone(barrier)
+
         def list_records_first(_method, key):
             """With the claim gone and its record still known, the provisioner would rightly revoke the key instead."""
             if key == ("objectbucketclaims", None, None):

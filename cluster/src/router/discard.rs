@@ -6,8 +6,7 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use holdfast_fragments::peer::DropHead;
-use holdfast_fragments::protocol::DROP;
+use holdfast_fragments::protocol::{DROP, DropHead};
 use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::service::Body;
 use holdfast_wire::transport::encode;

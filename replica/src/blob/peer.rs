@@ -4,11 +4,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::StreamExt;
-use holdfast_fragments::peer::ReadHead;
-pub use holdfast_fragments::peer::{
-    BlobReadResponse, BlobWriteResponse, DropHead, FetchError, FragmentWriteHead, PROGRESS_TIMEOUT, WriteHead, read,
-};
-use holdfast_fragments::protocol::READ;
+pub use holdfast_fragments::peer::{FetchError, PROGRESS_TIMEOUT, read};
+pub use holdfast_fragments::protocol::{BlobReadResponse, BlobWriteResponse, DropHead, FragmentWriteHead, WriteHead};
+use holdfast_fragments::protocol::{READ, ReadHead};
 use holdfast_wire::error::CallError;
 use holdfast_wire::frame::Unframer;
 use holdfast_wire::id::{BlobId, GroupId};

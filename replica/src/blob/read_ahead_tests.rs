@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::TryStreamExt;
-use holdfast_fragments::assemble::rpc::{FragmentRequest, FragmentSelection};
-use holdfast_fragments::peer::ReadHead;
+use holdfast_fragments::protocol::{FragmentRequest, FragmentSelection, ReadHead};
 use holdfast_wire::erasure::CodeWidth;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::BlobId;

@@ -1,65 +1,19 @@
-//! The requests with which a blob is written to, read from and dropped on its holders.
+//! Reads a blob from one of its holders.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream::BoxStream;
-use holdfast_wire::erasure::FragmentKind;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::service::{Body, Service};
 use holdfast_wire::transport::{Client, PeerTarget, RemoteReplica, decode, encode};
-use serde::{Deserialize, Serialize};
 
 use crate::error::BlobError;
-use crate::protocol::READ;
+use crate::protocol::{BlobReadResponse, READ, ReadHead};
 
 /// A transfer is aborted if the holder sends nothing for this long.
 pub const PROGRESS_TIMEOUT: Duration = Duration::from_secs(5);
-
-#[derive(Serialize, Deserialize)]
-pub struct WriteHead {
-    pub group: GroupId,
-    pub id: BlobId,
-    pub created_ms: u64,
-}
-
-#[derive(Serialize, Deserialize)]
-pub struct FragmentWriteHead {
-    pub blob: WriteHead,
-    /// The length of the whole blob.
-    pub len: u64,
-    pub kind: FragmentKind,
-}
-
-#[derive(Serialize, Deserialize)]
-pub struct BlobWriteResponse {
-    pub len: u64,
-}
-
-#[derive(Serialize, Deserialize)]
-pub struct ReadHead {
-    pub group: GroupId,
-    pub id: BlobId,
-    /// The offset and length to read; `None` for the whole blob.
-    pub range: Option<(u64, u64)>,
-}
-
-#[derive(Serialize, Deserialize)]
-pub struct BlobReadResponse {
-    /// The length of the whole blob.
-    pub len: u64,
-    pub created_ms: u64,
-    /// The checksums of all blocks, if the whole blob was requested.
-    #[serde(with = "serde_bytes")]
-    pub table: Vec<u8>,
-}
-
-#[derive(Serialize, Deserialize)]
-pub struct DropHead {
-    pub group: GroupId,
-    pub id: BlobId,
-}
 
 /// Why a blob could not be fetched.
 #[derive(Debug, thiserror::Error)]

@@ -3,8 +3,9 @@
 use bytes::Bytes;
 use futures::future::ready;
 use futures::{StreamExt, TryStreamExt, stream};
-use holdfast_fragments::assemble::rpc::{FragmentRequest, FragmentResponse, FragmentSelection, request};
+use holdfast_fragments::assemble::rpc::request;
 use holdfast_fragments::assemble::{LocalFile, started, table_sum};
+use holdfast_fragments::protocol::{FragmentRequest, FragmentResponse, FragmentSelection};
 use holdfast_wire::erasure::FragmentKind;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId};

@@ -1,56 +1,19 @@
 //! The request with which a reader learns what a node has of a blob, and reads its fragment.
 
-use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream::BoxStream;
-use holdfast_wire::erasure::{CodeWidth, Seat};
 use holdfast_wire::error::CallError;
-use holdfast_wire::id::{BlobId, GroupId};
+use holdfast_wire::id::BlobId;
 use holdfast_wire::service::{Body, Service};
 use holdfast_wire::transport::{decode, encode};
-use serde::{Deserialize, Serialize};
 
 use super::outline::{BlobOutline, table_sum};
 use crate::form::{BlobForm, HeldBlob};
 use crate::format::{self, SUM};
 use crate::fragment::FragmentFooter;
-use crate::protocol::FRAGMENT;
-
-#[derive(Serialize, Deserialize)]
-pub struct FragmentRequest {
-    pub group: GroupId,
-    pub id: BlobId,
-    /// Whether to send the footer, which for a large blob is longer than a block.
-    pub footer: bool,
-    pub blocks: Option<FragmentSelection>,
-}
-
-/// The blocks to send. A holder of anything else sends none.
-#[derive(Serialize, Deserialize)]
-pub struct FragmentSelection {
-    pub k: CodeWidth,
-    /// `None` for any seat.
-    pub seat: Option<Seat>,
-    pub stripes: Range<u64>,
-}
-
-impl FragmentSelection {
-    /// No fragment has this code, so no holder sends a block. It only announces that all of them will be requested.
-    pub const READ_AHEAD: Self = Self { k: CodeWidth::COPIES, seat: None, stripes: 0..u64::MAX };
-}
-
-#[derive(Serialize, Deserialize)]
-pub struct FragmentResponse {
-    pub held: HeldBlob,
-    pub created_ms: u64,
-    /// Lets the caller compare footers without receiving one.
-    pub table_sum: u32,
-    /// If requested: the footer of a fragment, or the table of a copy.
-    #[serde(with = "serde_bytes")]
-    pub footer: Vec<u8>,
-}
+use crate::protocol::{FRAGMENT, FragmentRequest, FragmentResponse};
 
 impl FragmentResponse {
     /// Takes the outline from a response that includes the footer.

@@ -15,10 +15,11 @@ use holdfast_wire::pressure::PROGRESS_TIMEOUT;
 use super::link::HolderLink;
 use super::local::LocalFile;
 use super::outline::BlobOutline;
-use super::rpc::{self, FragmentRequest, FragmentSelection};
+use super::rpc;
 use crate::content::BlockCutter;
 use crate::format::{self, BLOCK};
 use crate::peer;
+use crate::protocol::{FragmentRequest, FragmentSelection};
 use crate::{BlobForm, HeldBlob, fragment};
 
 type BlockStream = BoxStream<'static, Result<Bytes, CallError>>;

@@ -12,12 +12,10 @@ use holdfast_wire::service::{Body, Service, ServiceResponse};
 use holdfast_wire::transport::{decode, encode};
 use tokio::time::{Instant, sleep};
 
-use super::rpc::FragmentResponse;
 use super::*;
 use crate::HeldBlob;
 use crate::fixtures::{GROUP, bytes};
-use crate::peer::{BlobReadResponse, ReadHead};
-use crate::protocol::FRAGMENT;
+use crate::protocol::{BlobReadResponse, FRAGMENT, FragmentResponse, ReadHead};
 
 const ID: BlobId = BlobId(7);
 const LEN: u64 = 100;

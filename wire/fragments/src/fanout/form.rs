@@ -14,8 +14,7 @@ use super::local::{CompleteFile, LocalFile};
 use crate::error::BlobError;
 use crate::format::BlobTrailer;
 use crate::fragment::stripes::StripeCutter;
-use crate::peer::{FragmentWriteHead, WriteHead};
-use crate::protocol::{WRITE, WRITE_FRAGMENT};
+use crate::protocol::{FragmentWriteHead, WRITE, WRITE_FRAGMENT, WriteHead};
 
 /// A slow client may take longer for a stripe than followers wait for data. They get an idle frame this often, as long as
 /// the client sends anything.

@@ -37,8 +37,7 @@ pub use self::patience::FollowerPace;
 pub use self::state::FollowerRole;
 use self::transfer::FanoutUpload;
 use crate::direct::CopyReason;
-use crate::peer::DropHead;
-use crate::protocol::DROP;
+use crate::protocol::{DROP, DropHead};
 
 /// The timeout for notifying followers that an upload failed.
 const DROP_TIMEOUT: Duration = Duration::from_secs(1);

@@ -21,8 +21,8 @@ use super::local::LocalFile;
 use super::state::{FanoutState, FanoutStep};
 use super::{Fanout, FanoutOutcome, UploadSource};
 use crate::error::BlobError;
-use crate::peer::{BlobWriteResponse, WriteHead};
 use crate::progress::{self, NO_LIMIT, POLL_INTERVAL, ProgressReport};
+use crate::protocol::{BlobWriteResponse, WriteHead};
 
 /// While one node holds the upload up, the others get an idle frame this often, so that they go on waiting.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(5);
