@@ -581,7 +581,7 @@ pub(super) const GENERAL_KEYS: &[ConfigKey] = &[
         REPLICA,
         "Interval between the end of one scrub (a node verifying all its blobs) and the start of the next."
     ),
-    key!("scrub-bytes", "BYTES", "20971520", REPLICA, "Read rate limit of a scrub, in bytes per second."),
+    key!("scrub-bytes", "BYTES", "33554432", REPLICA, "Read rate limit of a scrub, in bytes per second."),
     key!(
         "erasure-delay",
         "SECONDS",

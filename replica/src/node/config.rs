@@ -177,7 +177,7 @@ impl Default for NodeConfig {
             repair: RepairLimits::default(),
             upload_silence: crate::blob::BlobOptions::default().silence,
             scrub_every: Duration::from_secs(7 * 24 * 3600),
-            scrub_bytes_per_second: 20 << 20,
+            scrub_bytes_per_second: 32 << 20,
             erasure_delay: Duration::from_secs(60),
             zone: String::new(),
             machine: String::new(),
