@@ -74,7 +74,7 @@ async fn verdict(custody: &Custody, group: &RaftGroup, blob: BlobId) -> Option<R
     let (member, query) = (&custody.member, BlobQuery { group: group.id(), blob });
     let row = || group.index().reader().blob_row(blob).ok()?.filter(|row| row.references > 0);
     let (before, read_time) = ((row()?.k, group.membership()), Duration::from_secs(row()?.len / READ_RATE));
-    let survey = survey(custody, group, query, EXAMINE_TIMEOUT + read_time).await?;
+    let (survey, is_any_withheld) = survey(custody, group, query, EXAMINE_TIMEOUT + read_time).await?;
     // The others may have deleted, recoded or moved the blob by an entry that this replica has yet to apply.
     group.confirm(Instant::now() + READ_INDEX_TIMEOUT).await.ok()?;
     let (membership, layout) = (group.membership(), member.layout());
@@ -94,15 +94,22 @@ async fn verdict(custody: &Custody, group: &RaftGroup, blob: BlobId) -> Option<R
     // stopped before it is removed.
     let mut dispensable: BTreeSet<NodeId> = custody.repair.dispensable(query);
     dispensable.retain(|node| !responded.contains(node) && !membership.nodes.contains(node));
-    let is_lost = layout.nodes.iter().all(|node| responded.contains(&node.id) || dispensable.contains(&node.id));
+    let is_accounted_for = |node: NodeId| responded.contains(&node) || dispensable.contains(&node);
+    let is_lost = !is_any_withheld && layout.nodes.iter().all(|node| is_accounted_for(node.id));
     dispensable.extend(responded.iter().filter(|node| survey.is_dispensable(**node, staying)));
     custody.repair.surveyed(query, dispensable, read_time);
     Some(if is_lost { RepairOutcome::Lost } else { RepairOutcome::Unreachable })
 }
 
 /// Asks the live nodes, members first, and the removed ones. Returns `None` as soon as the responses rebuild the blob,
-/// or if too few voters are alive for a verdict.
-async fn survey(custody: &Custody, group: &RaftGroup, query: BlobQuery, timeout: Duration) -> Option<BlobSurvey> {
+/// or if too few voters are alive for a verdict. The flag tells that a removed node is running, but cannot examine its
+/// file now, for example because its disk hangs.
+async fn survey(
+    custody: &Custody,
+    group: &RaftGroup,
+    query: BlobQuery,
+    timeout: Duration,
+) -> Option<(BlobSurvey, bool)> {
     let (member, membership, layout) = (&custody.member, group.membership(), custody.member.layout());
     let is_listed = |node: NodeId| layout.nodes.iter().any(|listed| listed.id == node);
     let mut nodes = member.peers().known();
@@ -113,19 +120,20 @@ async fn survey(custody: &Custody, group: &RaftGroup, query: BlobQuery, timeout:
         return None;
     }
     let mut survey = BlobSurvey::default();
+    let mut is_any_withheld = false;
     for node in nodes {
         let timeout = if is_listed(node) { timeout } else { REMOVED_TIMEOUT };
         match member.call(node, EXAMINE, &query, timeout).await {
             Ok(file) => drop(survey.0.insert(node, file)),
             // A node that sends heartbeats is not down, so the next attempt may get its response.
             Err(_) if is_listed(node) => return None,
-            Err(_) => {}
+            Err(error) => is_any_withheld |= matches!(error, CallError::Unavailable { .. }),
         }
         if survey.rebuilds() {
             return None;
         }
     }
-    Some(survey)
+    Some((survey, is_any_withheld))
 }
 
 /// Handles [`EXAMINE`].
