@@ -435,8 +435,15 @@ impl Replay {
         {
             return Ok(Some((segment.path.clone(), self.end, Corruption::Damaged)));
         }
-        for segment in unstarted {
-            if later(&mut Window::new(segment), segment, 0, torn)? {
+        for (position, segment) in unstarted.iter().enumerate() {
+            // The first batch after a restart skips a number, also if it starts a segment.
+            let mut window = Window::new(segment);
+            let follows_end = |(header, body): (RecordHeader, RecordBody)| {
+                matches!(body, RecordBody::Start(start) if start.previous_batch == self.batch)
+                    && header.batch == torn + 1
+            };
+            let is_first_after_restart = position == 0 && window.record(0, segment.mask)?.is_some_and(follows_end);
+            if later(&mut window, segment, 0, torn + u64::from(is_first_after_restart))? {
                 let first = &unstarted[0];
                 let is_blank =
                     Window::new(first).get(0, BLOCK as usize)?.is_none_or(|block| block.iter().all(|byte| *byte == 0));

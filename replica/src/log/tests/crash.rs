@@ -89,6 +89,36 @@ fn opening_can_be_stopped_anywhere() {
     });
 }
 
+/// The process dies between a write and its sync, and the power fails while the next one starts. In some seeds the
+/// unsynced batch is the last of its segment, and the many groups make the first batch of the next one long enough to tear.
+#[test]
+fn a_kill_before_a_sync_and_a_power_cut_during_the_restart_leave_a_log_that_opens() {
+    for seed in 0..600 {
+        run(async {
+            let files = SimulatedFiles::new(seed);
+            let log = open(&files, small(0)).await.unwrap();
+            let groups: Vec<_> = (1..=20).map(|id| log.group(GroupId(id))).collect();
+            let acknowledged = 1 + seed % 4;
+            for index in 1..=acknowledged {
+                let appends = groups.iter().map(|group| append(group, vec![entry(1, index, b"acknowledged")]));
+                futures::future::try_join_all(appends).await.unwrap();
+            }
+
+            files.fail_after(IoFault::Sync, 0);
+            append(&groups[0], vec![entry(1, acknowledged + 1, &[7; 2000])]).await.unwrap_err();
+            drop((groups, log));
+            files.heal();
+
+            files.crash_after(seed / 4 % 8);
+            drop(open(&files, small(0)).await);
+            files.power_cut(PowerCut::Torn);
+
+            let log = open(&files, small(0)).await.unwrap_or_else(|error| panic!("seed {seed}: {error}"));
+            assert!(log.group(GroupId(20)).state().last.is_some_and(|last| last.index == acknowledged));
+        });
+    }
+}
+
 #[test]
 fn the_first_failed_sync_ends_everything() {
     for fault in [IoFault::Sync, IoFault::Write] {

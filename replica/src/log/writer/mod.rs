@@ -91,6 +91,16 @@ impl LogWriter {
         let files_lane = shared.files.lane("log-files");
         let known = shared.groups.lock().clone();
         let last = shared.segments.lock().last_key_value().map(|(_, held)| held.segment.clone());
+
+        // A killed process may have left its last batch or a segment's name unsynced. Nothing may follow them before
+        // they are durable, or a power cut could leave a torn batch in the middle of the log.
+        let (inherited, log) = (last.clone(), shared.clone());
+        lane.run(move || {
+            inherited.iter().try_for_each(|segment| segment.direct.sync_data())?;
+            log.files.sync_dir(&log.dir)
+        })
+        .await?;
+
         let (mut spares, short): (VecDeque<_>, VecDeque<_>) =
             found.spares.into_iter().partition(|spare| spare.len >= FIRST_SEGMENT.min(shared.options.segment_bytes));
         if !short.is_empty() {
