@@ -289,20 +289,24 @@ impl RouterCore {
             };
             tracing::debug!(%group, node = %link.node, %error, "an upload failed");
             // Nothing references the blob yet, so an upload with an unknown outcome is safe to retry.
-            let next = after_leader(&error);
-            if next == RetryAction::GiveUp || !kept.again() {
+            if after_leader(&error) == RetryAction::GiveUp || !kept.again() {
                 return Err(self.failed(&error));
             }
             metrics::count(&self.metrics.retries);
-            if let RetryAction::Again(Some(node)) = next
-                && node != link.node
-            {
-                hint = Some(node);
-            }
             let asked = link.node;
+            let leader = known.map(|leader| leader.node);
+            // A substitute that knows no leader cannot take the upload, but the slow leader can.
+            if let CallError::NotLeader { leader: named } = error {
+                hint = named.or(leader).filter(|node| *node != asked);
+            }
+
+            // Only the first retry goes to the leader at once. A replica in this process may refuse without ever
+            // yielding, so further ones wait for a new leader or for the backoff.
+            let tried = [Some(asked), leader.filter(|_| last.is_some())];
             last = Some(error);
             let until = deadline.min(Instant::now() + backoff.next_jittered(self.next_random()));
-            self.pause(until, |view| view.leader(group).is_some_and(|leader| leader.node != asked)).await;
+            self.pause(until, |view| view.leader(group).is_some_and(|leader| !tried.contains(&Some(leader.node))))
+                .await;
         }
     }
 

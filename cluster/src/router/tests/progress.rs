@@ -1,13 +1,17 @@
 //! How busy disks and slow nodes change the timeouts and the receivers of writes.
 
+use std::sync::atomic::{AtomicU32, Ordering};
+
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use holdfast_wire::encryption::{BucketKey, Encryption, Salt, SealedBy};
+use holdfast_wire::error::CallError;
 use holdfast_wire::pressure::{Pressure, Resource};
 use tokio::time::sleep;
 
 use super::*;
+use crate::fake::err;
 
 /// Three nodes whose syncs take a second, and that respond to nothing.
 async fn busy_bench() -> Bench {
@@ -81,5 +85,27 @@ async fn a_slow_node_receives_no_upload() {
 
         bench.router.upload(&bench.bucket, &key("k"), Bytes::from_static(b"body").into()).await.unwrap();
         assert_eq!([1, 2, 3].map(|node| bench.fleet.node(node).calls().len()), calls);
+    }
+}
+
+/// Node 1 leads and is slow, so node 2, which is in the gateway's process, substitutes for it.
+#[tokio::test(start_paused = true)]
+async fn a_substitute_that_refuses_is_asked_again_only_after_a_pause() {
+    let unavailable = CallError::Unavailable { reason: String::new() };
+    for (refusal, is_stored) in [(CallError::NotLeader { leader: None }, true), (unavailable, false)] {
+        let bench = bench_of(FakeCluster::new(3, 1), Some(2)).await;
+        let attempts = AtomicU32::new(0);
+        bench.fleet.node(1).script(|_| ok(Response::Uploaded { holders: Vec::new() }));
+        bench.fleet.node(2).script(move |_| {
+            assert!(attempts.fetch_add(1, Ordering::Relaxed) < 200, "the retries do not pause");
+            err(refusal.clone())
+        });
+        let mut heartbeat = bench.fleet.node(1).heartbeat();
+        heartbeat.load.pressure = Some(Pressure { slow: Some(Resource::DiskWrites), ..Pressure::default() });
+        bench.fleet.node(1).say(heartbeat);
+        sleep(Duration::from_millis(200)).await;
+
+        let uploaded = bench.router.upload(&bench.bucket, &key("k"), Bytes::from_static(b"body").into()).await;
+        assert_eq!(uploaded.is_ok(), is_stored, "{uploaded:?}");
     }
 }
