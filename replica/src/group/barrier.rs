@@ -223,37 +223,65 @@ impl RaftGroup {
         }
         let Barrier { leadership, membership, target, .. } = barrier;
         tracing::info!(group = %self.id, voters = ?target, "changing the group's voters");
+        let changed = self.change_members(leadership, membership, ChangeMembers::ReplaceAllVoters(target)).await;
+        changed.inspect_err(|_| *self.gate.barrier.lock() = None)
+    }
+
+    /// Completes the voter change that `joint` is in the middle of. Its barrier was passed before it began.
+    pub(crate) async fn finish_voter_change(
+        &self,
+        leadership: LeaderId,
+        mut joint: GroupMembership,
+    ) -> Result<(), String> {
+        let voters = joint.sets.pop().unwrap_or_default();
+        self.change_members(leadership, joint.id, ChangeMembers::ReplaceAllVoters(voters)).await
+    }
+
+    pub(crate) async fn add_learners(
+        &self,
+        leadership: LeaderId,
+        membership: Option<LogId>,
+        nodes: &BTreeSet<NodeId>,
+    ) -> Result<(), String> {
+        let nodes: BTreeMap<u64, ()> = nodes.iter().map(|node| (node.0, ())).collect();
+        self.change_members(leadership, membership, ChangeMembers::AddNodes(nodes)).await
+    }
+
+    pub(crate) async fn remove_learners(
+        &self,
+        leadership: LeaderId,
+        membership: Option<LogId>,
+        nodes: &BTreeSet<NodeId>,
+    ) -> Result<(), String> {
+        let nodes: BTreeSet<u64> = nodes.iter().map(|node| node.0).collect();
+        self.change_members(leadership, membership, ChangeMembers::RemoveNodes(nodes)).await
+    }
+
+    /// Commits `change`, unless the leadership or the membership from which it was decided has ended.
+    ///
+    /// openraft lets a leader go on for a moment after it has committed its own removal, and does not refuse its
+    /// changes. So this member must be a voter of `membership`. openraft itself checks that `membership` is committed.
+    async fn change_members(
+        &self,
+        leadership: LeaderId,
+        membership: Option<LogId>,
+        change: ChangeMembers<u64, ()>,
+    ) -> Result<(), String> {
+        let newest = self.membership();
+        if newest.id != membership {
+            return Err("the group's members have changed meanwhile".to_owned());
+        }
+        if !newest.sets.iter().any(|voters| voters.contains(self.raft.node_id())) {
+            return Err("this member is no longer a voter".to_owned());
+        }
+
+        self.timers.wake().await.map_err(|error| error.to_string())?;
+
         let conditions = [
             Precondition::CommittedLeaderId { committed_leader_id: leadership },
             Precondition::LastMembershipLogId { last_membership_log_id: membership },
         ];
-        let changed = async {
-            self.timers.wake().await.map_err(|error| error.to_string())?;
-            let change = ChangeMembers::ReplaceAllVoters(target);
-            self.raft.change_membership_if(change, false, conditions).await.map_err(|error| error.to_string())
-        };
-        changed.await.map(drop).inspect_err(|_| *self.gate.barrier.lock() = None)
-    }
-
-    /// Completes the voter change that `joint` is in the middle of. Its barrier was passed before it began.
-    pub(crate) async fn finish_voter_change(&self, mut joint: GroupMembership) -> Result<(), String> {
-        let change = ChangeMembers::ReplaceAllVoters(joint.sets.pop().unwrap_or_default());
-        let condition = Precondition::LastMembershipLogId { last_membership_log_id: joint.id };
-        self.timers.wake().await.map_err(|error| error.to_string())?;
-        self.raft.change_membership_if(change, false, [condition]).await.map(drop).map_err(|error| error.to_string())
-    }
-
-    pub(crate) async fn add_learners(&self, nodes: &BTreeSet<NodeId>) -> Result<(), String> {
-        let nodes: BTreeMap<u64, ()> = nodes.iter().map(|node| (node.0, ())).collect();
-        self.timers.wake().await.map_err(|error| error.to_string())?;
-        let added = self.raft.change_membership(ChangeMembers::AddNodes(nodes), true).await;
-        added.map(drop).map_err(|error| error.to_string())
-    }
-
-    pub(crate) async fn remove_learners(&self, nodes: &BTreeSet<NodeId>) -> Result<(), String> {
-        let nodes: BTreeSet<u64> = nodes.iter().map(|node| node.0).collect();
-        self.timers.wake().await.map_err(|error| error.to_string())?;
-        let removed = self.raft.change_membership(ChangeMembers::RemoveNodes(nodes), false).await;
-        removed.map(drop).map_err(|error| error.to_string())
+        let changed = self.raft.change_membership_if(change, false, conditions).await;
+        changed.map(drop).map_err(|error| error.to_string())
     }
 }

@@ -144,12 +144,19 @@ async fn step(custody: &Custody, group: &RaftGroup, lead: &mut GroupLead) -> Res
     }
     let membership = group.membership();
     if membership.sets.len() > 1 {
-        return group.finish_voter_change(membership).await;
+        return group.finish_voter_change(lead.leadership, membership).await;
     }
     if group.id() != GroupId::ROOT {
         lead.settle(group, false).await.map_err(|error| error.to_string())?;
     }
+
     let Some(facts) = group.member_facts() else { return Ok(()) };
+    // A change is conditional on `membership`, so it must be decided from the same members.
+    let voters = membership.sets.iter().flatten().copied().map(NodeId);
+    if facts.members != membership.nodes || !voters.eq(facts.voters.iter().copied()) {
+        return Ok(());
+    }
+
     let (coding, mut wanted) = (group.index().coding(), place.voters.into_iter().collect());
     if seats::refusal(&coding, &facts.voters, &wanted).is_some() {
         wanted = facts.voters.clone();
@@ -169,9 +176,9 @@ async fn step(custody: &Custody, group: &RaftGroup, lead: &mut GroupLead) -> Res
         MembershipStep::Nothing => Ok(()),
         MembershipStep::AddLearners(nodes) => {
             tracing::info!(group = %group.id(), ?nodes, "adding learners to the group");
-            group.add_learners(&nodes).await
+            group.add_learners(lead.leadership, membership.id, &nodes).await
         }
-        MembershipStep::RemoveLearners(nodes) => group.remove_learners(&nodes).await,
+        MembershipStep::RemoveLearners(nodes) => group.remove_learners(lead.leadership, membership.id, &nodes).await,
         MembershipStep::ChangeVoters { successor } => {
             change_voters(custody, group, lead, &wanted, place.epoch, successor).await
         }
@@ -242,7 +249,8 @@ fn decide(
     facts: &MemberFacts,
     alive: impl Fn(NodeId) -> bool,
 ) -> MembershipStep {
-    if wanted.is_empty() {
+    // A leader that has removed itself goes on leading for a moment. Further changes are for its successor.
+    if wanted.is_empty() || !facts.voters.contains(&own) {
         return MembershipStep::Nothing;
     }
     let surplus = &(&facts.members - &facts.voters) - wanted;
@@ -319,6 +327,14 @@ mod tests {
             MembershipStep::ChangeVoters { successor }
         );
         assert_eq!(step(&[4], &facts(&[1], &[1, 4], &at)), CHANGE);
+    }
+
+    #[test]
+    fn a_leader_that_has_removed_itself_changes_nothing() {
+        let removed = facts(&[2], &[2, 3], &[(2, 1000), (3, 1000)]);
+        for wanted in [&[2][..], &[2, 3], &[1, 2, 3]] {
+            assert_eq!(step(wanted, &removed), MembershipStep::Nothing, "{wanted:?}");
+        }
     }
 
     #[test]

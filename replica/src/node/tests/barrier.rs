@@ -55,6 +55,18 @@ async fn a_blob_that_misses_a_newcomer_resets_the_barrier() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_change_that_was_decided_from_an_earlier_membership_is_refused() {
+    let stand = Stand::start(4, NodeConfig::default()).await;
+    let leader = stand.leader().unwrap();
+    let leadership = leader.leadership().unwrap();
+    let earlier = leader.membership().id;
+    let learner = stand.ids(&[0]);
+
+    leader.add_learners(leadership, earlier, &learner).await.unwrap();
+    assert!(leader.remove_learners(leadership, earlier, &learner).await.is_err());
+}
+
+#[tokio::test(start_paused = true)]
 async fn holders_are_counted_again_after_a_voter_change() {
     let stand = Stand::start(4, NodeConfig::default()).await;
     let before = counted(&stand, &[1, 3]);
