@@ -70,8 +70,8 @@ impl Files for WatchedFiles {
             return Err(exhaustion::refusal());
         }
 
-        let Some(disk) = self.watchdog.disk_of(path) else { return self.inner.open(path, how) };
-        disk.call(|| self.inner.open(path, how)).map(|file| self.watch(disk, file))
+        let Some(disk) = self.watchdog.disk_of(path) else { return self.inner.try_open(path, how) };
+        disk.call(|| self.inner.try_open(path, how)).map(|file| self.watch(disk, file))
     }
 
     fn open_cached(&self, path: &Path) -> Option<Arc<dyn File>> {

@@ -7,7 +7,9 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use super::IoFault;
-use super::disk::{Change, Disk, Inode, crashed, eio, set_len, split, write_at};
+use super::dirs::split;
+use super::disk::{Disk, crashed, eio};
+use super::inodes::{Change, Inode};
 use super::timed::{JobStep, record};
 use crate::file::File;
 
@@ -22,7 +24,7 @@ impl Drop for SimulatedFile {
     fn drop(&mut self) {
         let mut disk = self.disk.lock();
         if disk.life == self.life
-            && let Some(inode) = disk.inodes.get_mut(&self.inode)
+            && let Some(inode) = disk.inodes.get_mut(self.inode)
         {
             inode.open -= 1;
         }
@@ -44,16 +46,16 @@ impl SimulatedFile {
                 return Err(io::ErrorKind::PermissionDenied.into());
             }
             disk.operation(Some(IoFault::Write))?;
-            disk.grow(self.inode, end(&disk.inodes[&self.inode]))?;
+            disk.grow(self.inode, end(&disk.inodes[self.inode]))?;
             let modified = disk.clock.as_ref().map_or(disk.operations, |clock| clock.unix_millis());
-            let inode = disk.inodes.get_mut(&self.inode).expect("open files have inodes");
-            (inode.modified, inode.uncorrupted) = (modified, None);
-            inode.cached = None;
-            match &change {
-                Change::Write(offset, bytes) => write_at(Arc::make_mut(&mut inode.current), *offset, bytes),
-                Change::Len(len) => set_len(Arc::make_mut(&mut inode.current), *len),
-            }
-            inode.pending.push(change);
+
+            disk.inodes.edit(self.inode, |inode| {
+                inode.modified = modified;
+                inode.uncorrupted = None;
+                inode.cached = None;
+                change.apply(Arc::make_mut(&mut inode.current));
+                inode.pending.push(change);
+            });
             Ok(())
         })
     }
@@ -66,7 +68,7 @@ impl File for SimulatedFile {
             if disk.latent.contains(&self.inode) {
                 return Err(eio());
             }
-            let inode = &disk.inodes[&self.inode];
+            let inode = &disk.inodes[self.inode];
             let bytes = inode.cached.as_ref().unwrap_or(&inode.current);
             let rest = bytes.get(offset as usize..).unwrap_or_default();
             let count = rest.len().min(buffer.len());
@@ -118,20 +120,20 @@ impl File for SimulatedFile {
 
     fn forget_cached(&self) -> io::Result<()> {
         self.with(|disk| {
-            disk.inodes.get_mut(&self.inode).expect("open files have inodes").cached = None;
+            disk.inodes.get_mut(self.inode).expect("open files have inodes").cached = None;
             Ok(())
         })
     }
 
     fn has_name(&self, path: &Path) -> io::Result<bool> {
         let (dir, name) = split(path)?;
-        self.with(|disk| Ok(disk.dirs.get(&dir).and_then(|dir| dir.current.get(&name)) == Some(&self.inode)))
+        self.with(|disk| Ok(disk.dirs.inode(dir, &name).is_ok_and(|inode| inode == self.inode)))
     }
 
     fn len(&self) -> io::Result<u64> {
         self.with(|disk| {
             disk.fault(None)?;
-            Ok(disk.inodes[&self.inode].current.len() as u64)
+            Ok(disk.inodes[self.inode].current.len() as u64)
         })
     }
 }

@@ -3,9 +3,11 @@
 //! Bytes become durable with [`File::sync_data`], names with [`Files::sync_dir`]; [`SimulatedFiles::power_cut`] drops
 //! the rest or keeps a random part of it. Every run from the same seed and with the same calls is the same.
 
+mod dirs;
 mod disk;
 mod handle;
 mod hang;
+mod inodes;
 mod mounts;
 mod speed;
 mod timed;
@@ -19,10 +21,12 @@ use std::sync::Arc;
 use holdfast_wire::seam::Clock;
 use parking_lot::{Mutex, MutexGuard};
 
-use self::disk::{Dir, Disk, Inode, crashed, not_found, split};
+use self::dirs::{Dir, Dirs, split};
+use self::disk::{Disk, crashed, not_found};
 use self::handle::SimulatedFile;
 pub use self::hang::DiskHang;
 use self::hang::HeldLanes;
+use self::inodes::{Inode, Inodes};
 use self::speed::DeviceQueue;
 pub use self::speed::DiskSpeed;
 use self::timed::{JobStep, record};
@@ -52,6 +56,9 @@ pub enum IoFault {
     Read,
     /// Measurements of the free space, with `EIO`.
     Space,
+    /// [`Files::try_open`], with `EMFILE` and without any effect. A node never sees another call fail in this way: it
+    /// repeats them on its reserve of descriptors, and a simulation could not block in that loop.
+    Descriptors,
 }
 
 /// An in-memory file system. Clones share their state.
@@ -68,15 +75,15 @@ pub struct SimulatedFiles {
 impl SimulatedFiles {
     /// An empty file system.
     pub fn new(seed: u64) -> Self {
-        let mut dirs = BTreeMap::new();
-        dirs.insert(PathBuf::from("/"), Dir::default());
-        dirs.insert(PathBuf::new(), Dir::default());
+        let mut dirs = Dirs::default();
+        dirs.create(Path::new("/"));
+        dirs.create(Path::new(""));
+
         let disk = Disk {
             random: seed,
-            inodes: BTreeMap::new(),
+            inodes: Inodes::default(),
             dirs,
             mounts: BTreeSet::new(),
-            next_inode: 1,
             life: 0,
             operations: 0,
             lookups: 0,
@@ -156,7 +163,7 @@ impl SimulatedFiles {
 
     /// The number of handles that are open now.
     pub fn open_files(&self) -> u64 {
-        self.disk.lock().inodes.values().map(|inode| u64::from(inode.open)).sum()
+        self.disk.lock().inodes.open_files()
     }
 
     /// Lets `count` more calls of a kind pass; all later ones fail until [`heal`](Self::heal).
@@ -178,22 +185,19 @@ impl SimulatedFiles {
     /// nothing takes time.
     pub fn fork(&self) -> Self {
         let mut disk = self.disk.lock().clone();
-        disk.inodes.values_mut().for_each(|inode| inode.open = 0);
+        disk.inodes.close_all();
         disk.speed = DiskSpeed::INSTANT;
         Self { disk: Arc::new(Mutex::new(disk)), life: None, lanes: HeldLanes::default(), queue: Arc::default() }
     }
 
     /// The total size of all files in bytes.
     pub fn used(&self) -> u64 {
-        self.disk.lock().used()
+        self.disk.lock().inodes.used()
     }
 
     /// How long a file is, if it is there.
     pub fn len_of(&self, path: &Path) -> Option<u64> {
-        let (dir, name) = split(path).ok()?;
-        let disk = self.disk.lock();
-        let id = *disk.dirs.get(&dir)?.current.get(&name)?;
-        Some(disk.inodes[&id].current.len() as u64)
+        self.inspect(path, |dir| &dir.current, |inode| inode.current.len() as u64)
     }
 
     /// A file's bytes as they were written, without injected corruption.
@@ -215,29 +219,31 @@ impl SimulatedFiles {
     pub fn is_damaged(&self, path: &Path) -> bool {
         let Ok((dir, name)) = split(path) else { return false };
         let disk = self.disk.lock();
-        disk.dirs.get(&dir).and_then(|dir| dir.current.get(&name)).is_some_and(|id| {
+        disk.dirs.inode(dir, &name).is_ok_and(|id| {
             let inode = &disk.inodes[id];
-            disk.latent.contains(id) || inode.uncorrupted.as_ref().is_some_and(|bytes| *bytes != inode.current)
+            disk.latent.contains(&id) || inode.uncorrupted.as_ref().is_some_and(|bytes| *bytes != inode.current)
         })
     }
 
     fn inspect<T>(&self, path: &Path, names: fn(&Dir) -> &BTreeMap<String, u64>, read: fn(&Inode) -> T) -> Option<T> {
         let (dir, name) = split(path).ok()?;
         let disk = self.disk.lock();
-        let id = *names(disk.dirs.get(&dir)?).get(&name)?;
-        Some(read(&disk.inodes[&id]))
+        let id = *names(disk.dirs.get(dir).ok()?).get(&*name)?;
+        Some(read(&disk.inodes[id]))
     }
 
     /// Silently corrupts a file's durable bytes.
     pub fn corrupt(&self, path: &Path, change: impl FnOnce(&mut Vec<u8>)) -> io::Result<()> {
         let (dir, name) = split(path)?;
         let mut disk = self.disk.lock();
-        let id = *disk.dir(&dir)?.current.get(&name).ok_or_else(not_found)?;
-        let inode = disk.inodes.get_mut(&id).expect("names lead to inodes");
-        inode.uncorrupted.get_or_insert_with(|| inode.current.clone());
-        change(Arc::make_mut(&mut inode.current));
-        inode.durable.clone_from(&inode.current);
-        inode.pending.clear();
+        let id = disk.dirs.inode(dir, &name)?;
+
+        disk.inodes.edit(id, |inode| {
+            inode.uncorrupted.get_or_insert_with(|| inode.current.clone());
+            change(Arc::make_mut(&mut inode.current));
+            inode.durable.clone_from(&inode.current);
+            inode.pending.clear();
+        });
         Ok(())
     }
 }
@@ -248,9 +254,18 @@ impl SimulatedFiles {
     pub fn hide_damage(&self, path: &Path) -> io::Result<()> {
         let (dir, name) = split(path)?;
         let mut disk = self.disk.lock();
-        let id = *disk.dir(&dir)?.current.get(&name).ok_or_else(not_found)?;
-        let inode = disk.inodes.get_mut(&id).expect("names lead to inodes");
+        let id = disk.dirs.inode(dir, &name)?;
+        let inode = disk.inodes.get_mut(id).expect("names lead to inodes");
         inode.cached.clone_from(&inode.uncorrupted);
+        Ok(())
+    }
+
+    /// Declares that a file is a corrupt copy of `intact`, as if [`corrupt`](Self::corrupt) had changed it.
+    pub fn mark_corrupt(&self, path: &Path, intact: Arc<Vec<u8>>) -> io::Result<()> {
+        let (dir, name) = split(path)?;
+        let mut disk = self.disk.lock();
+        let id = disk.dirs.inode(dir, &name)?;
+        disk.inodes.get_mut(id).expect("names lead to inodes").uncorrupted = Some(intact);
         Ok(())
     }
 
@@ -258,7 +273,7 @@ impl SimulatedFiles {
     pub fn spoil(&self, path: &Path) -> io::Result<()> {
         let (dir, name) = split(path)?;
         let mut disk = self.disk.lock();
-        let id = *disk.dir(&dir)?.current.get(&name).ok_or_else(not_found)?;
+        let id = disk.dirs.inode(dir, &name)?;
         disk.latent.insert(id);
         Ok(())
     }
@@ -272,14 +287,12 @@ impl Files for SimulatedFiles {
             disk.operation(None)?;
         }
         disk.fault(None)?;
-        let found = disk.dir(&dir)?.current.get(&name).copied();
+        let found = disk.dirs.get(dir)?.current.get(&*name).copied();
         let inode = match (found, how) {
             (Some(_), OpenMode::Create) => return Err(io::ErrorKind::AlreadyExists.into()),
             (None, OpenMode::Create) => {
-                let inode = disk.next_inode;
-                disk.next_inode += 1;
-                disk.inodes.insert(inode, Inode::default());
-                disk.change(&dir, BTreeMap::from([(name, Some(inode))]))?;
+                let inode = disk.inodes.add(Inode::default());
+                disk.change(dir, BTreeMap::from([(name.into_owned(), Some(inode))]))?;
                 inode
             }
             (Some(inode), _) => inode,
@@ -287,13 +300,18 @@ impl Files for SimulatedFiles {
         };
         let life = disk.life;
         disk.lookups += 1;
-        disk.inodes.get_mut(&inode).expect("names lead to inodes").open += 1;
+        disk.inodes.get_mut(inode).expect("names lead to inodes").open += 1;
         Ok(Arc::new(SimulatedFile { disk: self.disk.clone(), inode, life, writes: how != OpenMode::Read }))
+    }
+
+    fn try_open(&self, path: &Path, how: OpenMode) -> io::Result<Arc<dyn File>> {
+        self.lock()?.fault(Some(IoFault::Descriptors))?;
+        self.open(path, how)
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
         let mut disk = self.lock()?;
-        if disk.dirs.contains_key(path) {
+        if disk.dirs.get(path).is_ok() {
             return disk.fault(None);
         }
         disk.operation(None)?;
@@ -301,7 +319,7 @@ impl Files for SimulatedFiles {
         for part in path.components() {
             whole.push(part);
             if part != Component::RootDir {
-                disk.dirs.entry(whole.clone()).or_default();
+                disk.dirs.create(&whole);
             }
         }
         Ok(())
@@ -310,14 +328,15 @@ impl Files for SimulatedFiles {
     fn read_dir(&self, path: &Path) -> io::Result<Vec<DirEntry>> {
         let mut disk = self.lock()?;
         disk.fault(None)?;
-        let names = disk.dir(path)?.current.clone();
-        disk.lookups += names.len() as u64;
-        let files = names.into_iter().map(|(name, inode)| {
-            let inode = &disk.inodes[&inode];
-            DirEntry { name, len: inode.current.len() as u64, modified_ms: inode.modified, is_dir: false }
+
+        let files = disk.dirs.get(path)?.current.iter().map(|(name, inode)| {
+            let inode = &disk.inodes[*inode];
+            DirEntry { name: name.clone(), len: inode.current.len() as u64, modified_ms: inode.modified, is_dir: false }
         });
         let mut entries = files.collect::<Vec<_>>();
-        for dir in disk.dirs_in(path) {
+        disk.lookups += entries.len() as u64;
+
+        for dir in disk.dirs.children(path) {
             let name = dir.file_name().map(|name| name.to_string_lossy().into_owned());
             entries.extend(name.map(|name| DirEntry { name, len: 0, modified_ms: 0, is_dir: true }));
         }
@@ -329,9 +348,9 @@ impl Files for SimulatedFiles {
         let (dir, name) = split(path)?;
         let mut disk = self.lock()?;
         disk.fault(None)?;
-        let inode = *disk.dir(&dir)?.current.get(&name).ok_or_else(not_found)?;
+        let inode = disk.dirs.inode(dir, &name)?;
         disk.lookups += 1;
-        let inode = &disk.inodes[&inode];
+        let inode = &disk.inodes[inode];
         Ok(FileStat { len: inode.current.len() as u64, modified_ms: inode.modified })
     }
 
@@ -340,46 +359,46 @@ impl Files for SimulatedFiles {
         let (to_dir, to_name) = split(to)?;
         let mut disk = self.lock()?;
         disk.operation(None)?;
-        disk.dir(&to_dir)?;
-        let inode = *disk.dir(&from_dir)?.current.get(&from_name).ok_or_else(not_found)?;
+        disk.dirs.get(to_dir)?;
+        let inode = disk.dirs.inode(from_dir, &from_name)?;
         if from_dir == to_dir {
-            let mut changes = BTreeMap::from([(from_name, None)]);
-            changes.insert(to_name, Some(inode));
-            return disk.change(&from_dir, changes);
+            let mut changes = BTreeMap::from([(from_name.into_owned(), None)]);
+            changes.insert(to_name.into_owned(), Some(inode));
+            return disk.change(from_dir, changes);
         }
-        disk.change(&to_dir, BTreeMap::from([(to_name, Some(inode))]))?;
-        disk.change(&from_dir, BTreeMap::from([(from_name, None)]))
+        disk.change(to_dir, BTreeMap::from([(to_name.into_owned(), Some(inode))]))?;
+        disk.change(from_dir, BTreeMap::from([(from_name.into_owned(), None)]))
     }
 
     fn link(&self, from: &Path, to: &Path) -> io::Result<()> {
         let ((from_dir, from_name), (to_dir, to_name)) = (split(from)?, split(to)?);
         let mut disk = self.lock()?;
         disk.operation(None)?;
-        let inode = *disk.dir(&from_dir)?.current.get(&from_name).ok_or_else(not_found)?;
-        if disk.dir(&to_dir)?.current.contains_key(&to_name) {
+        let inode = disk.dirs.inode(from_dir, &from_name)?;
+        if disk.dirs.get(to_dir)?.current.contains_key(&*to_name) {
             return Err(io::ErrorKind::AlreadyExists.into());
         }
-        disk.change(&to_dir, BTreeMap::from([(to_name, Some(inode))]))
+        disk.change(to_dir, BTreeMap::from([(to_name.into_owned(), Some(inode))]))
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
         let (dir, name) = split(path)?;
         let mut disk = self.lock()?;
         disk.operation(None)?;
-        if !disk.dir(&dir)?.current.contains_key(&name) {
+        if !disk.dirs.get(dir)?.current.contains_key(&*name) {
             return Err(not_found());
         }
-        disk.change(&dir, BTreeMap::from([(name, None)]))
+        disk.change(dir, BTreeMap::from([(name.into_owned(), None)]))
     }
 
     fn remove_dir(&self, path: &Path) -> io::Result<()> {
         let mut disk = self.lock()?;
         disk.operation(None)?;
-        let inside = disk.dirs_in(path).next().is_some();
-        if inside || !disk.dir(path)?.current.is_empty() {
+        let inside = !disk.dirs.children(path).is_empty();
+        if inside || !disk.dirs.get(path)?.current.is_empty() {
             return Err(io::ErrorKind::DirectoryNotEmpty.into());
         }
-        disk.dirs.remove(path);
+        disk.remove_dir(path);
         Ok(())
     }
 
@@ -387,10 +406,10 @@ impl Files for SimulatedFiles {
         let mut disk = self.lock()?;
         disk.operation(Some(IoFault::Sync))?;
         record(JobStep::Sync);
-        let dir = disk.dir(path)?;
-        dir.durable.clone_from(&dir.current);
-        dir.pending.clear();
-        disk.collect();
+        disk.dirs.get(path)?;
+
+        disk.sync_dir(path);
+        disk.inodes.collect();
         Ok(())
     }
 
@@ -398,19 +417,17 @@ impl Files for SimulatedFiles {
         let mut disk = self.lock()?;
         disk.operation(Some(IoFault::Sync))?;
         record(JobStep::Sync);
-        disk.dir(path)?;
-        for (_, dir) in disk.dirs.iter_mut().filter(|(below, dir)| !dir.pending.is_empty() && below.starts_with(path)) {
-            dir.durable.clone_from(&dir.current);
-            dir.pending.clear();
-        }
-        disk.collect();
+        disk.dirs.get(path)?;
+
+        disk.sync_tree(path);
+        disk.inodes.collect();
         Ok(())
     }
 
     fn space(&self, _path: &Path) -> io::Result<DiskSpace> {
         let mut disk = self.lock()?;
         disk.fault(Some(IoFault::Space))?;
-        Ok(DiskSpace { total: disk.capacity, free: disk.capacity.saturating_sub(disk.used()) })
+        Ok(DiskSpace { total: disk.capacity, free: disk.capacity.saturating_sub(disk.inodes.used()) })
     }
 
     fn mount_point(&self, path: &Path) -> io::Result<PathBuf> {

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::SimulatedFiles;
-use super::disk::{Dir, Inode};
 
 impl SimulatedFiles {
     /// Mounts an empty disk at `path`, in place of whatever was there.
@@ -20,19 +19,16 @@ impl SimulatedFiles {
         let mut disk = self.disk.lock();
         // Hard links stay links.
         let mut copies = BTreeMap::new();
-        for (dir_path, dir) in source.dirs.iter().filter(|(dir, _)| dir.starts_with(path)) {
+        for dir in source.dirs.tree(path) {
             let mut names = BTreeMap::new();
-            for (name, inode) in &dir.current {
-                let copy = *copies.entry(*inode).or_insert_with(|| {
-                    let (id, original) = (disk.next_inode, source.inodes[inode].clone());
-                    let durable = original.current.clone();
-                    disk.next_inode += 1;
-                    disk.inodes.insert(id, Inode { durable, pending: Vec::new(), cached: None, open: 0, ..original });
-                    id
-                });
-                names.insert(name.clone(), copy);
+            for (name, inode) in &source.dirs.get(&dir).expect("listed above").current {
+                let copy = copies.entry(*inode).or_insert_with(|| disk.inodes.add(source.inodes[*inode].synced_copy()));
+                names.insert(name.clone(), Some(*copy));
             }
-            disk.dirs.insert(dir_path.clone(), Dir { current: names.clone(), durable: names, pending: Vec::new() });
+
+            disk.dirs.create(&dir);
+            disk.change(&dir, names).expect("created above");
+            disk.sync_dir(&dir);
         }
     }
 
@@ -45,10 +41,14 @@ impl SimulatedFiles {
     pub fn unmount(&self, path: &Path) {
         let mut disk = self.disk.lock();
         disk.mounts.remove(path);
-        disk.dirs.retain(|dir, _| !dir.starts_with(path));
-        for dir in path.ancestors() {
-            disk.dirs.entry(dir.to_owned()).or_default();
+
+        for dir in disk.dirs.tree(path) {
+            disk.remove_dir(&dir);
         }
-        disk.collect();
+        disk.inodes.collect();
+
+        for dir in path.ancestors() {
+            disk.dirs.create(dir);
+        }
     }
 }

@@ -90,3 +90,48 @@ fn faults_and_limits() {
     assert!(file.set_len(1).is_err());
     assert!(files.has_crashed() && files.open(path, OpenMode::Read).is_err());
 }
+
+#[test]
+fn a_lack_of_descriptors_refuses_only_callers_that_can_be_refused() {
+    let files = SimulatedFiles::new(1);
+    let path = Path::new("/a");
+    files.fail_after(IoFault::Descriptors, 0);
+
+    let refused = files.try_open(path, OpenMode::Create).err().unwrap();
+    assert_eq!(refused.raw_os_error(), Some(libc::EMFILE));
+    assert_eq!(files.len_of(path), None);
+    replace(&files, path, b"waits for the reserve").unwrap();
+
+    files.heal();
+    files.try_open(path, OpenMode::Read).unwrap();
+}
+
+#[test]
+fn used_space_follows_the_current_names() {
+    let files = SimulatedFiles::new(1);
+    let [first, second] = ["/a", "/b"].map(Path::new);
+    replace(&files, first, &[1; 100]).unwrap();
+    files.link(first, second).unwrap();
+    assert_eq!(files.used(), 100);
+
+    files.remove_file(first).unwrap();
+    files.remove_file(second).unwrap();
+    assert_eq!(files.used(), 0);
+
+    let fork = files.fork();
+    fork.power_cut(PowerCut::Clean);
+    assert_eq!((files.used(), fork.used()), (0, 100));
+}
+
+#[test]
+fn a_directory_lists_its_children_under_every_spelling() {
+    let files = SimulatedFiles::new(1);
+    for dir in ["/d/a/deep", "/d/a-b", "/d-e/c"] {
+        files.create_dir_all(Path::new(dir)).unwrap();
+    }
+
+    for spelling in ["/d", "/d/", "//d", "/d/."] {
+        assert_eq!(files.names(Path::new(spelling)).unwrap(), ["a", "a-b"]);
+    }
+    assert_eq!(files.names(Path::new("/")).unwrap(), ["d", "d-e"]);
+}

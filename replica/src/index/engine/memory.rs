@@ -102,10 +102,15 @@ impl MemoryStore {
         self.trim(space, key);
     }
 
+    /// The oldest batch that a view sees, or that a power failure can return to.
+    fn horizon(&self) -> u64 {
+        self.pinned.keys().next().copied().into_iter().chain(self.synced).min().unwrap_or(self.newest)
+    }
+
     /// Drops the versions of a key that no view can see any more.
     fn trim(&mut self, space: KeySpace, key: Bytes) {
+        let oldest = self.horizon();
         let Some(versions) = self.rows[space as usize].get_mut(&key) else { return };
-        let oldest = self.pinned.keys().next().copied().into_iter().chain(self.synced).min().unwrap_or(self.newest);
         // Versions before the one that the oldest view sees are unreachable.
         let seen = versions.0.iter().rposition(|(number, _)| *number <= oldest).unwrap_or(0);
         for (_, value) in versions.0.drain(..seen) {
@@ -123,6 +128,13 @@ impl MemoryStore {
             _ => {
                 self.stale.insert((space, key));
             }
+        }
+    }
+
+    /// Sweeps unless the horizon is still `before`, to which all keys are trimmed already.
+    fn sweep_if_moved(&mut self, before: u64) {
+        if self.horizon() != before {
+            self.sweep();
         }
     }
 
@@ -159,8 +171,9 @@ impl Engine for MemoryEngine {
             }
         }
         if durability == Durability::Synced && store.synced.is_some() {
+            let horizon = store.horizon();
             store.synced = Some(number);
-            store.sweep();
+            store.sweep_if_moved(horizon);
         }
         Ok(())
     }
@@ -206,11 +219,9 @@ impl Drop for MemoryView {
         let Some(views) = store.pinned.get_mut(&self.batch) else { return };
         *views -= 1;
         if *views == 0 {
-            let oldest = store.pinned.keys().next() == Some(&self.batch);
+            let horizon = store.horizon();
             store.pinned.remove(&self.batch);
-            if oldest {
-                store.sweep();
-            }
+            store.sweep_if_moved(horizon);
         }
     }
 }
