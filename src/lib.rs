@@ -39,7 +39,7 @@ use crate::cli::Cli;
 use crate::command::{CommandError, Program, Run, USAGE_ERROR, print_error};
 
 pub use crate::admin::{Admin, RemoteAccess};
-pub use crate::backup::source as backup_source;
+pub use crate::backup::simulation as backup_simulation;
 #[cfg(feature = "fuzzing")]
 pub use crate::claims::fuzzing as claims_fuzzing;
 #[cfg(feature = "fuzzing")]

@@ -46,7 +46,8 @@ pub async fn copy_blobs(
     sweep::check_old_marker(store, seams.clock.unix_millis()).await?;
     let announced = sweep::announced(store).await?;
     let files = BlobFiles::load(store).await?;
-    let copier = &BlobCopier { origin, store, seams, format, announced, files, bar: progress::bar("blobs", 0) };
+    let bar = origin.progress(|| progress::bar("blobs", 0));
+    let copier = &BlobCopier { origin, store, seams, format, announced, files, bar };
 
     let mut copied = CopiedBlobs::default();
     let mut unexplained = 0;

@@ -51,11 +51,21 @@ pub async fn create(
     store: &dyn BackupStore,
     seams: &Seams,
 ) -> Result<CreatedBackup, BackupError> {
-    store.check_overlap().await?;
-    manifest::check(store, true).await?;
     let path = format!("/v1/backup/hold?id={}", seams.random.next_u128() as u64);
     let hold = async |seconds| client.post(&path, &HoldRequest { seconds }).await.map_err(BackupError::from);
-    hold::during(hold, until_consistent(client, store, seams)).await
+    create_from(client, hold, store, seams).await
+}
+
+/// Makes a backup of `origin`. `hold` sets the backup's hold to a number of seconds.
+pub(super) async fn create_from(
+    origin: &impl BackupOrigin,
+    hold: impl AsyncFn(u32) -> Result<(), BackupError>,
+    store: &dyn BackupStore,
+    seams: &Seams,
+) -> Result<CreatedBackup, BackupError> {
+    store.check_overlap().await?;
+    manifest::check(store, true).await?;
+    hold::during(hold, until_consistent(origin, store, seams)).await
 }
 
 /// Starts over if the cluster changed under a pass; blobs that were copied already are not copied again. A shard may
@@ -133,7 +143,7 @@ async fn cut_all(
     // Root is group 0.
     ids.sort_unstable_by_key(|id| (*id == 0, *id));
     let mut summaries = Vec::new();
-    let bar = progress::counter("rows");
+    let bar = origin.progress(|| progress::counter("rows"));
     for id in ids {
         summaries.push(anew(|attempt| cut(origin, store, name, id, attempt, wanted, &bar)).await?);
     }

@@ -37,6 +37,11 @@ impl DirectoryStore {
         Self { url: path.to_owned(), root: PathBuf::from(path), files, lane, random: Seams::real().random }
     }
 
+    /// Takes the names of temporary files from `random` instead of the operating system.
+    pub fn with_random(self, random: Arc<dyn Random>) -> Self {
+        Self { random, ..self }
+    }
+
     /// The files of a directory and of each directory below it, with their names in the store.
     fn walk(&self, directory: &str) -> BoxStream<'_, Result<Vec<DirEntry>, BackupStoreError>> {
         let page = move |mut directories: Vec<String>| async move {

@@ -20,8 +20,10 @@ pub async fn during<T, E: std::fmt::Display>(
         let granted = Instant::now();
         hold(LEASE_SECONDS).await?;
         tokio::select! {
-            done = work => done,
+            // A fixed order keeps simulations deterministic. Renewals go first, so that busy work cannot starve them.
+            biased;
             error = renew(&hold, granted) => Err(error),
+            done = work => done,
         }
     };
     let done = held.await;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::{BoxStream, unfold};
+use indicatif::ProgressBar;
 use tokio::time::timeout;
 
 use super::blob_set::ListedBlob;
@@ -26,6 +27,10 @@ pub trait BackupOrigin {
     async fn blob(&self, blob: &ListedBlob, attempt: usize) -> Result<OriginStream, ClientError>;
     /// Why a blob cannot be read, if the cluster confirms that it cannot.
     async fn loss(&self, blob: &ListedBlob, attempt: usize) -> Result<Option<MissingCause>, ClientError>;
+    /// The bar that shows the progress of reading from this origin.
+    fn progress(&self, bar: impl FnOnce() -> ProgressBar) -> ProgressBar {
+        bar()
+    }
 }
 
 impl BackupOrigin for AdminClient {
@@ -37,12 +42,12 @@ impl BackupOrigin for AdminClient {
     async fn rows(&self, group: u32, attempt: usize) -> Result<(u64, OriginStream), ClientError> {
         let (headers, stream) = self.stream(&format!("/v1/backup/groups/{group}{}", query(attempt))).await?;
         let index = headers.get(INDEX).and_then(|index| index.to_str().ok()?.parse().ok());
-        Ok((index.ok_or_else(|| self.unexpected_response())?, until_stalled(self, stream)))
+        Ok((index.ok_or_else(|| self.unexpected_response())?, until_stalled(stream, |reason| self.unreachable(reason))))
     }
 
     async fn blob(&self, blob: &ListedBlob, attempt: usize) -> Result<OriginStream, ClientError> {
         let path = format!("/v1/backup/groups/{}/blobs/{}{}", blob.group, blob.id, query(attempt));
-        Ok(until_stalled(self, self.stream(&path).await?.1))
+        Ok(until_stalled(self.stream(&path).await?.1, |reason| self.unreachable(reason)))
     }
 
     async fn loss(&self, blob: &ListedBlob, attempt: usize) -> Result<Option<MissingCause>, ClientError> {
@@ -59,8 +64,9 @@ impl BackupOrigin for AdminClient {
     }
 }
 
-fn until_stalled(client: &AdminClient, stream: OriginStream) -> OriginStream {
-    let stalled = client.unreachable(format!("it has sent nothing for {STALL_TIMEOUT:?}"));
+/// Ends a stream that stalls with the error that `error` makes of the reason.
+pub fn until_stalled(stream: OriginStream, error: impl FnOnce(String) -> ClientError) -> OriginStream {
+    let stalled = error(format!("it has sent nothing for {STALL_TIMEOUT:?}"));
     let next = |state: Option<(OriginStream, ClientError)>| async move {
         let (mut stream, stalled) = state?;
         match timeout(STALL_TIMEOUT, stream.next()).await {

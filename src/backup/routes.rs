@@ -70,14 +70,14 @@ async fn hold(admin: Arc<Admin>, request: RouteRequest) -> Result<(), AdminError
 }
 
 async fn snapshot(admin: Arc<Admin>, request: RouteRequest) -> Result<Response<HttpBody>, AdminError> {
-    let (index, body) = source::cut_from(&admin.cluster, id(&request, 0)?, attempt(&request)?).await?;
+    let (index, body) = source::cut(&admin.cluster, id(&request, 0)?, attempt(&request)?).await?;
     let mut response = bytes(body);
     response.headers_mut().insert(INDEX, index.into());
     Ok(response)
 }
 
 async fn blob(admin: Arc<Admin>, request: RouteRequest) -> Result<Response<HttpBody>, AdminError> {
-    Ok(bytes(source::blob_from(&admin.cluster, id(&request, 0)?, id(&request, 1)?, attempt(&request)?).await?))
+    Ok(bytes(source::blob(&admin.cluster, id(&request, 0)?, id(&request, 1)?, attempt(&request)?).await?))
 }
 
 async fn loss(admin: Arc<Admin>, request: RouteRequest) -> Result<BlobLoss, AdminError> {

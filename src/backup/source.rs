@@ -21,30 +21,16 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(6);
 const LOSS_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A snapshot of a group's rows from any of its members: the log index, and the framed chunks.
-pub async fn cut(cluster: &Cluster, group: GroupId) -> Result<(u64, Body), OperationError> {
-    cut_from(cluster, group, 0).await
-}
-
-/// As [`cut`], beginning with the member at position `first`.
-pub(super) async fn cut_from(cluster: &Cluster, group: GroupId, first: usize) -> Result<(u64, Body), OperationError> {
+/// The member at position `first` is asked first.
+pub async fn cut(cluster: &Cluster, group: GroupId, first: usize) -> Result<(u64, Body), OperationError> {
     match call_member(cluster, group, first, &BackupRequest::Cut { group }).await? {
         (Response::Cut { index }, body) => Ok((index, body)),
         _ => Err(OperationError::UnexpectedResponse),
     }
 }
 
-/// Reads a whole blob from any replica that has it.
-pub async fn blob(cluster: &Cluster, group: GroupId, blob: BlobId) -> Result<Body, OperationError> {
-    blob_from(cluster, group, blob, 0).await
-}
-
-/// As [`blob`], beginning with the member at position `first`.
-pub(super) async fn blob_from(
-    cluster: &Cluster,
-    group: GroupId,
-    blob: BlobId,
-    first: usize,
-) -> Result<Body, OperationError> {
+/// Reads a whole blob from any replica that has it, beginning with the member at position `first`.
+pub async fn blob(cluster: &Cluster, group: GroupId, blob: BlobId, first: usize) -> Result<Body, OperationError> {
     match call_member(cluster, group, first, &BackupRequest::Blob { group, blob }).await? {
         (Response::Done, body) => Ok(body),
         _ => Err(OperationError::UnexpectedResponse),

@@ -225,7 +225,12 @@ pub mod tests {
 
     /// A handle on a cluster of which only the view exists. Its live nodes stay alive for an hour.
     pub fn cluster(view: Option<ClusterView>) -> Cluster {
-        let seams = Seams { net: MemoryNet::default().host("operator"), ..Seams::real() };
+        cluster_on(&MemoryNet::default(), view)
+    }
+
+    /// Like [`cluster`], for a test that serves some calls on `net`.
+    pub fn cluster_on(net: &MemoryNet, view: Option<ClusterView>) -> Cluster {
+        let seams = Seams { net: net.host("operator"), ..Seams::real() };
         let client = Client::new(seams.clone(), ClusterSecret::new(""));
         let membership = Membership::start(client.clone(), None, Vec::new(), seams.clone());
         if let Some(ClusterView { layout, heartbeats, .. }) = view {

@@ -24,7 +24,7 @@ enum Part {
 struct Arguments {
     /// Parts to run (default: all)
     parts: Vec<Part>,
-    /// Number of simulation runs over all scenarios, including those of earlier invocations
+    /// Number of simulation runs over all presets, including those of earlier invocations
     #[arg(long, default_value_t = 3000)]
     runs: u64,
     /// CPU seconds that this invocation may spend on simulation runs

@@ -1,16 +1,14 @@
-//! `sim SCENARIO --seed N`: runs one or more simulations and prints one line for each. `--trace FILE` records every
-//! event. The same seed gives the same trace in every process, which the tests verify.
+//! `sim PLAN --seed N`: runs one or more simulations and prints one line for each. The same seed gives the same trace in
+//! every process, which the tests verify.
 #![allow(clippy::disallowed_methods, reason = "the runs are simulated, not what starts and counts them")]
 
-use std::process::{ExitCode, ExitStatus};
+use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
 
 use clap::Parser;
-use holdfast_tests::sim::coding::is_coded_seed;
-use holdfast_tests::sim::custody::CopyRequirement;
-use holdfast_tests::sim::run::{Options, run};
-use holdfast_tests::sim::scenario::Scenario;
+use holdfast_tests::prove::search::{self, Simulator};
+use holdfast_tests::sim::plan::{Kind, Plan, presets};
+use holdfast_tests::sim::run::{PANIC, run};
 use holdfast_wire::planted::PlantedBug;
 use rustix::process::{Resource, Rlimit, setrlimit};
 
@@ -41,38 +39,35 @@ pub unsafe extern "C" fn getrandom(buffer: *mut u8, len: usize, _flags: u32) -> 
 #[derive(Parser)]
 #[command(about = "Run whole clusters in simulated time")]
 struct Arguments {
-    /// Comma-separated scenarios from `tests/src/sim/scenario.rs` (kill, power, partition, mixed, …), or `all`
-    scenario: String,
+    /// Comma-separated presets of `tests/src/sim/plan/templates.txt` (swarm, kill, power, …), `all`, or the words of a plan
+    plan: String,
+    /// Further words, such as 'nodes=5 no-erasure'
+    #[arg(long, default_value = "")]
+    with: String,
     /// The first seed
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// Number of consecutive seeds; each runs in its own process
     #[arg(long, default_value_t = 1)]
     seeds: u64,
-    /// Length of the safety phase, simulated seconds
-    #[arg(long, default_value_t = 12)]
-    safety: u64,
-    /// Number of storage nodes
-    #[arg(long, default_value_t = 3)]
-    nodes: usize,
+    /// Simulated seconds of faults, which some presets multiply
+    #[arg(long)]
+    safety: Option<u64>,
     /// Start no further run after this many CPU seconds
     #[arg(long)]
     budget: Option<u64>,
-    /// Begin with the scenario at this position in the list, so that runs with a budget can take turns
+    /// Begin with the preset at this position in the list, so that runs with a budget can take turns
     #[arg(long, default_value_t = 0)]
     turn: usize,
-    /// A bug to plant, in a build with the feature `planted-faults`
+    /// Comma-separated bugs to plant, in a build with the feature `planted-faults`
     #[arg(long, default_value = "")]
     planted: String,
-    /// Plant `vote-early`, which leaders of older releases have, and demand only that the last copy of each blob stays
+    /// Simplify a plan that fails for as long as it fails in the same way, and print it
     #[arg(long)]
-    old_leaders: bool,
-    /// Use erasure coding where there are three voters or more; by default in the seeds 20 to 39, 60 to 79, and so on
-    #[arg(long, value_name = "true|false", conflicts_with = "old_leaders")]
-    erasure: Option<bool>,
-    /// Let disks take no time unless a fault throttles them, to see whether a failure depends on that
+    shrink: bool,
+    /// Print the pairs of faults, jobs and features that have met; with several runs, those that have not
     #[arg(long)]
-    instant_disks: bool,
+    pairs: bool,
     /// Print the log of a single run, with a filter such as `warn,holdfast_replica=debug`
     #[arg(long, value_name = "FILTER")]
     log: Option<String>,
@@ -82,34 +77,52 @@ struct Arguments {
 }
 
 fn main() -> ExitCode {
-    let arguments = Arguments::parse();
-    let mut planted = vec![arguments.planted.as_str(), if arguments.old_leaders { "vote-early" } else { "" }];
-    planted.retain(|name| !name.is_empty());
-    // SAFETY: no other thread runs yet.
-    unsafe { std::env::set_var("HOLDFAST_PLANTED", planted.join(",")) };
-    for wanted in planted {
-        if !PlantedBug::ALL.iter().any(|(name, fault)| *name == wanted && fault.is_planted()) {
-            eprintln!("sim: this build has no planted bug {wanted:?}");
-            return ExitCode::from(2);
+    match dispatch(&Arguments::parse()) {
+        Ok(true) => ExitCode::SUCCESS,
+        Ok(false) => ExitCode::FAILURE,
+        Err(error) => {
+            eprintln!("sim: {error}");
+            ExitCode::from(2)
         }
     }
-    let mut scenarios: Vec<Scenario> = match arguments.scenario.as_str() {
-        "all" => Scenario::ALL.to_vec(),
-        names => names.split(',').map(Scenario::of).collect::<Option<_>>().unwrap_or_default(),
-    };
-    if scenarios.is_empty() {
-        eprintln!("sim: unknown scenario {}", arguments.scenario);
-        return ExitCode::from(2);
+}
+
+/// Returns whether all runs have passed.
+fn dispatch(arguments: &Arguments) -> Result<bool, Box<dyn std::error::Error>> {
+    let mut texts: Vec<&str> =
+        if arguments.plan == "all" { presets().collect() } else { arguments.plan.split(',').collect() };
+    let first = arguments.turn % texts.len();
+    texts.rotate_left(first);
+
+    let changes =
+        arguments.safety.map_or(arguments.with.clone(), |safety| format!("{} safety={safety}", arguments.with));
+    let plans = texts.iter().map(|text| Plan::draw(text, &changes, arguments.seed)).collect::<Result<Vec<_>, _>>()?;
+    let simulator = Simulator { program: std::env::current_exe()?, planted: arguments.planted.clone() };
+
+    if arguments.shrink {
+        println!("{}", search::shrink(&simulator, plans[0].clone())?);
+        return Ok(true);
     }
-    let first = arguments.turn % scenarios.len();
-    scenarios.rotate_left(first);
-    if scenarios.len() > 1 || arguments.seeds > 1 {
-        return many(&arguments, &scenarios);
+    if texts.len() > 1 || arguments.seeds > 1 {
+        let seeds = arguments.seed..arguments.seed + arguments.seeds;
+        return Ok(search::sweep(&simulator, &texts, &changes, seeds, arguments.budget, arguments.pairs)?);
     }
-    let limit = Rlimit { current: Some(HANG_CPU_SECONDS), maximum: Some(HANG_CPU_SECONDS + 1) };
-    if let Err(error) = setrlimit(Resource::Cpu, limit) {
-        eprintln!("sim: failed to limit CPU time: {error}");
+
+    let name = presets().find(|name| *name == texts[0]).unwrap_or("plan");
+    run_one(arguments, name, &plans[0])
+}
+
+fn run_one(arguments: &Arguments, name: &str, plan: &Plan) -> Result<bool, Box<dyn std::error::Error>> {
+    let mut planted: Vec<&str> = arguments.planted.split(',').filter(|name| !name.is_empty()).collect();
+    planted.extend(plan.has(Kind::OldLeaders).then_some("vote-early"));
+    // SAFETY: no other thread runs yet.
+    unsafe { std::env::set_var("HOLDFAST_PLANTED", planted.join(",")) };
+    let is_planted = |wanted: &str| PlantedBug::ALL.iter().any(|(name, bug)| *name == wanted && bug.is_planted());
+    if let Some(wanted) = planted.iter().find(|wanted| !is_planted(wanted)) {
+        return Err(format!("this build has no planted bug {wanted:?}").into());
     }
+
+    setrlimit(Resource::Cpu, Rlimit { current: Some(HANG_CPU_SECONDS), maximum: Some(HANG_CPU_SECONDS + 1) })?;
     if let Some(filter) = arguments.log.clone() {
         // Hash maps that are created on this thread would change the seeds of those in the run.
         let start = move || {
@@ -117,73 +130,25 @@ fn main() -> ExitCode {
         };
         std::thread::spawn(start).join().expect("no other subscriber is set");
     }
-    ENTROPY.store(arguments.seed, Ordering::Relaxed);
-    let options = Options {
-        scenario: scenarios[0],
-        seed: arguments.seed,
-        safety: Duration::from_secs(arguments.safety),
-        nodes: arguments.nodes,
-        shards: 2,
-        instant_disks: arguments.instant_disks,
-        demand: if arguments.old_leaders { CopyRequirement::LastCopy } else { CopyRequirement::Majority },
-        // Older releases have no erasure coding.
-        erasure: arguments.erasure.unwrap_or(is_coded_seed(arguments.seed) && !arguments.old_leaders),
-    };
-    let run = run(&options);
-    if let Some(path) = &arguments.trace
-        && let Err(error) = std::fs::write(path, run.trace.join("\n") + "\n")
-    {
-        eprintln!("sim: {}: {error}", path.display());
-        return ExitCode::from(2);
-    }
-    println!("{} seed {} trace {}: {}", options.scenario, options.seed, run.digest(), run.figures);
-    match run.violation {
-        None => ExitCode::SUCCESS,
-        Some(violation) => {
-            println!("VIOLATED by {} seed {}: {violation}", options.scenario, options.seed);
-            ExitCode::FAILURE
-        }
-    }
-}
+    let print_panic = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        PANIC.get_or_init(|| panic.to_string().replace('\n', " "));
+        print_panic(panic);
+    }));
 
-/// Runs each simulation in its own process, sequentially, until the budget is spent.
-fn many(arguments: &Arguments, scenarios: &[Scenario]) -> ExitCode {
-    let began = Instant::now();
-    let (mut runs, mut failed) = (0, 0);
-    'all: for seed in arguments.seed..arguments.seed + arguments.seeds {
-        for scenario in scenarios {
-            if arguments.budget.is_some_and(|budget| cpu_seconds() >= budget) {
-                break 'all;
-            }
-            let program = std::env::current_exe().unwrap_or_default();
-            let status = std::process::Command::new(program)
-                .args([&scenario.to_string(), "--seed", &seed.to_string()])
-                .args(["--planted", &arguments.planted])
-                .args(["--safety", &arguments.safety.to_string(), "--nodes", &arguments.nodes.to_string()])
-                .args(arguments.old_leaders.then_some("--old-leaders"))
-                .args(arguments.instant_disks.then_some("--instant-disks"))
-                .args(arguments.erasure.map(|erasure| format!("--erasure={erasure}")))
-                .status();
-            runs += 1;
-            if !status.as_ref().is_ok_and(ExitStatus::success) {
-                failed += 1;
-                println!("{scenario} seed {seed} failed: {status:?}");
-            }
-        }
+    ENTROPY.store(plan.seed, Ordering::Relaxed);
+    let run = run(plan);
+    if let Some(path) = &arguments.trace {
+        std::fs::write(path, run.trace.join("\n") + "\n").map_err(|error| format!("{}: {error}", path.display()))?;
     }
-    println!(
-        "{runs} runs, {failed} failed, {} s of CPU, {:.0?}; at most {:.4} of runs fail, with 95 % confidence",
-        cpu_seconds(),
-        began.elapsed(),
-        3.0 / runs as f64
-    );
-    if failed == 0 && runs > 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
-}
 
-/// CPU time of the runs so far: `cutime` and `cstime` of proc(5), which count hundredths of a second.
-fn cpu_seconds() -> u64 {
-    let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
-    let fields: Vec<&str> = stat.rsplit_once(')').map_or("", |(_, rest)| rest).split_whitespace().collect();
-    let ticks = |at: usize| fields.get(at).and_then(|field| field.parse::<u64>().ok()).unwrap_or(u64::MAX / 4);
-    (ticks(13) + ticks(14)) / 100
+    println!("{name} seed {} trace {}: {}", plan.seed, run.digest(), run.figures);
+    if arguments.pairs {
+        let pairs: Vec<String> = run.pairs.iter().map(|(one, other)| format!("{one}+{other}")).collect();
+        println!("{}{}", search::PAIRS, pairs.join(" "));
+    }
+    if let Some(violation) = &run.violation {
+        println!("VIOLATED by {name} seed {}: {violation}\nThe plan is '{plan}'", plan.seed);
+    }
+    Ok(run.violation.is_none())
 }

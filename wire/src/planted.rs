@@ -1,6 +1,8 @@
 //! Deliberate bugs that prove that the tests can find bugs. They exist only with the `planted-faults` feature, which is
 //! off by default; without it, every check is a constant `false`.
 
+use std::sync::LazyLock;
+
 /// A planted bug. Each has occurred in a comparable storage system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PlantedBug {
@@ -218,11 +220,57 @@ pub enum PlantedBug {
     BacklogOmitted,
     /// The child of a split lacks the role that a planned switch has given to the site.
     TermLostInSplit,
+    /// An empty node replaces the member that has its name although a group needs that member for its quorum.
+    JoinUnchecked,
+    /// A data directory that was rolled back votes, and no replica reports that it has diverged.
+    RollbackUnnoticed,
+    /// A restored or salvaged group continues right after its stored log index, so version IDs repeat.
+    VersionIdsRepeated,
+    /// A restored or salvaged shard keeps the contents of a bucket that root has deleted.
+    DeletedBucketKept,
+    /// A salvage keeps a deleted object whose bytes are lost.
+    DeletedWithoutBytes,
+    /// A node that has missed a split does not look for the files of the new shard under the old one.
+    UnknownParentIgnored,
+    /// After a split, the parent keeps its links to the files of the child as if they were uploads in flight.
+    SplitLinksKept,
+    /// The hold of a backup lasts until it expires, although the backup has released it.
+    HoldUnreleased,
+    /// The watchdog ignores the disk of the log and the index.
+    HungDiskUnnoticed,
+    /// A running node repairs only the vanished files that are asked for, and does not look for others.
+    VanishedUnnoticed,
+    /// A node refuses the blob disk that it had before its replacement, instead of serving its files.
+    FormerDiskRefused,
+    /// A log acknowledges writes into removed files, and a node that starts without them votes as before.
+    LogLossUnnoticed,
+    /// The verification of a blob reads the page cache instead of the device.
+    CacheVerified,
+    /// A restored or salvaged cluster starts without a pause of expiry.
+    RestoreExpires,
+    /// A command is dated by the slowest known clock while the time is in doubt.
+    DoubtfulTimeUsed,
+    /// Every node has a vote on the time, instead of every machine.
+    ClocksByDisk,
+    /// A history does not notice that the time has gone backwards.
+    SetbackUnnoticed,
+    /// A quota never refuses a delete, however many changes it adds to a history.
+    DeletesUnlimited,
+    /// A rewind or an undelete restores an object that cannot be read, or that expires at once.
+    RewindUnchecked,
+    /// `remove --lose-data` succeeds while groups still need the vote of the node.
+    DepartureUnawaited,
+    /// A bucket is demoted without a rehearsal of the promotion of its standby.
+    WayBackUntried,
+    /// The preview of resumed replication leaves out what the restored backlog would destroy.
+    BacklogUnpreviewed,
+    /// A backup's read of a blob fails at a bad block, although other copies are intact.
+    BadBlockFinal,
 }
 
 impl PlantedBug {
     /// Every bug, by its name.
-    pub const ALL: [(&'static str, Self); 107] = [
+    pub const ALL: [(&'static str, Self); 130] = [
         ("vote-unsynced", Self::VoteUnsynced),
         ("heartbeat-waits", Self::HeartbeatWaits),
         ("vote-times-out", Self::VoteTimesOut),
@@ -330,13 +378,40 @@ impl PlantedBug {
         ("removal-lost", Self::RemovalLost),
         ("backlog-omitted", Self::BacklogOmitted),
         ("term-lost-in-split", Self::TermLostInSplit),
+        ("join-unchecked", Self::JoinUnchecked),
+        ("rollback-unnoticed", Self::RollbackUnnoticed),
+        ("version-ids-repeated", Self::VersionIdsRepeated),
+        ("deleted-bucket-kept", Self::DeletedBucketKept),
+        ("deleted-without-bytes", Self::DeletedWithoutBytes),
+        ("unknown-parent-ignored", Self::UnknownParentIgnored),
+        ("split-links-kept", Self::SplitLinksKept),
+        ("hold-unreleased", Self::HoldUnreleased),
+        ("hung-disk-unnoticed", Self::HungDiskUnnoticed),
+        ("vanished-unnoticed", Self::VanishedUnnoticed),
+        ("former-disk-refused", Self::FormerDiskRefused),
+        ("log-loss-unnoticed", Self::LogLossUnnoticed),
+        ("cache-verified", Self::CacheVerified),
+        ("restore-expires", Self::RestoreExpires),
+        ("doubtful-time-used", Self::DoubtfulTimeUsed),
+        ("clocks-by-disk", Self::ClocksByDisk),
+        ("setback-unnoticed", Self::SetbackUnnoticed),
+        ("deletes-unlimited", Self::DeletesUnlimited),
+        ("rewind-unchecked", Self::RewindUnchecked),
+        ("departure-unawaited", Self::DepartureUnawaited),
+        ("way-back-untried", Self::WayBackUntried),
+        ("backlog-unpreviewed", Self::BacklogUnpreviewed),
+        ("bad-block-final", Self::BadBlockFinal),
     ];
 
     /// Whether the bug is enabled in this process. `HOLDFAST_PLANTED` is a comma-separated list of bug names.
     #[inline]
     pub fn is_planted(self) -> bool {
-        cfg!(feature = "planted-faults")
-            && std::env::var("HOLDFAST_PLANTED")
-                .is_ok_and(|names| names.split(',').any(|name| Self::ALL.contains(&(name, self))))
+        static PLANTED: LazyLock<Vec<PlantedBug>> = LazyLock::new(|| {
+            let names = std::env::var("HOLDFAST_PLANTED").unwrap_or_default();
+            let is_named = |name: &str| names.split(',').any(|other| other == name);
+            PlantedBug::ALL.into_iter().filter(|(name, _)| is_named(name)).map(|(_, bug)| bug).collect()
+        });
+
+        cfg!(feature = "planted-faults") && PLANTED.contains(&self)
     }
 }

@@ -13,6 +13,7 @@ use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt, TryStreamExt};
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId};
+use holdfast_wire::planted::PlantedBug;
 use tokio::task::coop;
 
 use super::buffer::{Buffer, RUN};
@@ -340,6 +341,9 @@ impl<F: BlockSums> BlockFile<F> {
 
     /// Evicts the file, and compares the footer on the device with the one that was read through the page cache.
     fn verify_footer(&self) -> Result<(), BlobError> {
+        if PlantedBug::CacheVerified.is_planted() {
+            return Ok(());
+        }
         let mut stored = vec![0; self.footer.stored_bytes().len()];
         match self.file.forget_cached().and_then(|()| self.file.read_direct_at(&mut stored, self.footer.blocks_len())) {
             Ok(()) if stored == self.footer.stored_bytes() => Ok(()),
@@ -371,7 +375,12 @@ impl<F: BlockSums> BlockFile<F> {
         let (mut buffer, mut filled) = (self.shared.buffers.take(len(numbers)), 0);
         for run in numbers.chunk_by(|before, after| before + 1 == *after) {
             let blocks = &mut buffer.bytes_mut()[filled..][..len(run)];
-            let checked = match self.file.read_direct_at(blocks, start(run[0])) {
+            let read = if PlantedBug::CacheVerified.is_planted() {
+                self.file.read_exact_at(blocks, start(run[0]))
+            } else {
+                self.file.read_direct_at(blocks, start(run[0]))
+            };
+            let checked = match read {
                 Ok(()) => self.footer.check_blocks(run[0], blocks),
                 Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Err(Damage::CutOff),
                 Err(source) => return Err(self.shared.unreadable(self.group, self.id, source)),

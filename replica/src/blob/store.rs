@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use holdfast_wire::histogram::HistogramCounts;
 use holdfast_wire::id::{BlobId, GroupId};
+use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::seam::Clock;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OnceCell};
@@ -395,6 +396,9 @@ impl BlobStoreShared {
         let mut older: Vec<GroupId> = self.directories.lock().range(..group).rev().copied().collect();
         let parents = self.parents.lock();
         let ancestors = || std::iter::successors(parents.get(&group), |shard| parents.get(*shard));
+        if PlantedBug::UnknownParentIgnored.is_planted() {
+            older.retain(|shard| ancestors().any(|ancestor| ancestor == shard));
+        }
         older.sort_by_key(|shard| ancestors().all(|ancestor| ancestor != shard));
         older
     }

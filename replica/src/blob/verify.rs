@@ -6,6 +6,7 @@
 use std::io;
 
 use holdfast_wire::id::{BlobId, GroupId};
+use holdfast_wire::planted::PlantedBug;
 
 use super::error::{BlobError, Damage};
 use super::fragment::StoredFooter;
@@ -56,8 +57,13 @@ fn verify_in_one_pass(shared: &BlobStoreShared, group: GroupId, id: BlobId) -> i
     }
 
     let mut bytes = vec![0; file_len as usize];
-    file.forget_cached()?;
-    match file.read_direct_at(&mut bytes, 0) {
+    let read = if PlantedBug::CacheVerified.is_planted() {
+        file.read_exact_at(&mut bytes, 0)
+    } else {
+        file.forget_cached()?;
+        file.read_direct_at(&mut bytes, 0)
+    };
+    match read {
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(OnePass::Damaged(Damage::CutOff)),
         read => read?,
     }

@@ -10,6 +10,7 @@ use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::{NodeInfo, RaftRole};
 use holdfast_wire::id::{GroupId, NodeId, RequestId};
 use holdfast_wire::placement::GroupPlacement;
+use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::request::Response;
 use tokio::time::Instant;
 
@@ -64,6 +65,9 @@ pub async fn check(member: &Member, node: &NodeInfo, deadline: Instant) -> Resul
     root.leadership()?;
     // This confirms root's own quorum and makes the list of names current.
     root.wait_applied(root.read_index(deadline).await?, deadline).await?;
+    if PlantedBug::JoinUnchecked.is_planted() {
+        return Ok(());
+    }
     let layout = root.index().layout();
     let old = layout.nodes.iter().find(|known| known.name == node.name);
     if let Some(needed) = old.and_then(|old| without_quorum(&member.view(), old, Instant::now())) {

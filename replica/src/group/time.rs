@@ -6,6 +6,7 @@ use holdfast_cluster::membership::time::{ClusterTime, TOLERANCE_MS};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::error::CallError;
 use holdfast_wire::history::HistoryWindow;
+use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::replication::ReplicationChange;
 use holdfast_wire::request::Write;
 use holdfast_wire::site::SiteChange;
@@ -63,6 +64,7 @@ impl RaftGroup {
         let bucket = command.write().and_then(|write| self.index.bucket(write.bucket()));
         let recorded_ms = self.index.last_request_ms().max(bucket.map(|bucket| bucket.created_ms)).unwrap_or(0);
         let reason = match time_use(command, &self.index) {
+            _ if PlantedBug::DoubtfulTimeUsed.is_planted() => return Ok(time_ms),
             TimeUse::Incidental => return Ok(time_ms.max(recorded_ms)),
             _ if matches!(time, ClusterTime::Disputed(_)) => "the clocks of the machines disagree",
             TimeUse::Expires => "the clocks of too few machines are known",

@@ -8,6 +8,7 @@ use holdfast_wire::due::DueKind;
 use holdfast_wire::expiry::{ExpiryPause, ExpirySwitch, Overdue, PauseCause, ShardOverdue};
 use holdfast_wire::format::EXPIRY_PAUSE_FORMAT;
 use holdfast_wire::id::BucketId;
+use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::replication::SiteRole;
 
 use super::command::Command;
@@ -45,7 +46,7 @@ impl Index {
                 draft.put(key::bucket(Table::Reindex, home.id), &Reindex::default());
             }
 
-            let pause = Some(ExpiryPause { cause, since_ms: now_ms });
+            let pause = (!PlantedBug::RestoreExpires.is_planted()).then_some(ExpiryPause { cause, since_ms: now_ms });
             draft.put_expiry(ExpirySwitch { pause, ..ExpirySwitch::default() });
             Ok(())
         })

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::BucketId;
+use holdfast_wire::planted::PlantedBug;
 
 use super::key::{self, Table};
 use super::record::RootRecord;
@@ -47,7 +48,12 @@ pub fn drop_deleted_buckets(
     is_live: impl Fn(BucketId) -> bool,
     now_ms: u64,
 ) -> Result<BucketId, IndexError> {
-    let deleted: BTreeSet<_> = shard.buckets().iter().map(|bucket| bucket.id).filter(|id| !is_live(*id)).collect();
+    let deleted: BTreeSet<_> = shard
+        .buckets()
+        .iter()
+        .map(|bucket| bucket.id)
+        .filter(|id| !is_live(*id) && !PlantedBug::DeletedBucketKept.is_planted())
+        .collect();
     if !deleted.is_empty() {
         shard.remove_where(now_ms, |bucket, _| deleted.contains(&bucket), drop)?;
     }

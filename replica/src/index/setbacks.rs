@@ -5,6 +5,7 @@
 
 use holdfast_wire::history::{HistoryState, LEAD_MAX_MS};
 use holdfast_wire::id::BucketId;
+use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::recovery::ClockSetback;
 use serde::{Deserialize, Serialize};
 
@@ -29,7 +30,7 @@ pub struct Setbacks {
 
 /// Whether a clock that shows `now_ms` after `before_ms` was set back.
 pub fn is_setback(before_ms: u64, now_ms: u64) -> bool {
-    before_ms > now_ms.saturating_add(TOLERANCE_MS)
+    before_ms > now_ms.saturating_add(TOLERANCE_MS) && !PlantedBug::SetbackUnnoticed.is_planted()
 }
 
 pub fn newest_ms(history: &HistoryState) -> u64 {

@@ -279,6 +279,7 @@ fn recover(files: &dyn Files, dir: &Path, salt: u64, mode: OpenMode) -> Result<R
         }
         if let Some(newest) = newest::read(files, dir).map_err(io)?
             && replay.done.segments.keys().all(|started| *started < newest)
+            && !PlantedBug::LogLossUnnoticed.is_planted()
         {
             return Err(LogError::Corrupt { segment: segment::path(dir, newest), offset: 0, what: Corruption::Gone });
         }

@@ -17,6 +17,7 @@ use std::sync::Arc;
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::DIVERGED;
 use holdfast_wire::id::{GroupId, NodeId};
+use holdfast_wire::planted::PlantedBug;
 use holdfast_wire_sum::crc32c;
 use parking_lot::{Mutex, RwLock};
 
@@ -140,7 +141,7 @@ impl Divergence {
 
     /// Records that `leader` lacks entries up to `applied`, which this replica has applied.
     pub fn record(&self, group: GroupId, leader: NodeId, applied: u64) {
-        if self.logs.read().contains_key(&group) {
+        if self.logs.read().contains_key(&group) || PlantedBug::RollbackUnnoticed.is_planted() {
             return;
         }
 
@@ -160,6 +161,9 @@ impl Divergence {
 
     /// Records that this replica's state at log index `index` differs from that of the other voters.
     pub fn record_state(&self, group: GroupId, index: u64) {
+        if PlantedBug::RollbackUnnoticed.is_planted() {
+            return;
+        }
         self.states.write().entry(group).or_insert_with(|| {
             let reason = format!(
                 "{DIVERGED} of group {group}: the state at log index {index} differs from that of the other voters, so \

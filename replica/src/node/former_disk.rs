@@ -11,6 +11,7 @@ use holdfast_fragments::protocol::{FRAGMENT, READ, READ_VERBATIM};
 use holdfast_wire::error::CallError;
 use holdfast_wire::handshake::PeerIdentity;
 use holdfast_wire::heartbeat::{CLOCK_UNKNOWN, Heartbeat, NodeInfo};
+use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::seam::Seams;
 use holdfast_wire::service::Body;
 use holdfast_wire::transport::{HEARTBEATS, decode, encode, serve_heartbeats};
@@ -39,6 +40,9 @@ impl FormerDisk {
         seams: &Seams,
         files: &Arc<dyn Files>,
     ) -> Result<Self, BlobDirError> {
+        if PlantedBug::FormerDiskRefused.is_planted() {
+            return Err(refusal);
+        }
         let explanation = refusal.to_string();
         let BlobDirError::Former { blobs: path, cluster, node } = refusal else { return Err(refusal) };
         let blobs = BlobStore::open_for_reading(files.clone(), path.clone(), seams.clock.clone());

@@ -7,6 +7,7 @@ use futures::stream::{self, BoxStream, StreamExt};
 use holdfast_cluster::membership::HeartbeatSource;
 use holdfast_cluster::router::Router;
 use holdfast_wire::heartbeat::{CLOCK_UNKNOWN, Heartbeat};
+use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::seam::Seams;
 use holdfast_wire::transport::Client;
 use tokio::time::Instant;
@@ -77,7 +78,8 @@ pub(super) async fn open(
     let salt = log_salt(&**files, config, seams).map_err(data_error)?;
     let options = LogOptions { reserve_bytes, salt, ..config.log };
     let dir = config.data.join("log");
-    let log = if NodeIdentity::exists(&**files, &config.data).map_err(data_error)? {
+    let is_member = NodeIdentity::exists(&**files, &config.data).map_err(data_error)?;
+    let log = if is_member && !PlantedBug::LogLossUnnoticed.is_planted() {
         Log::open_existing(files.clone(), dir, options).await?
     } else {
         Log::open(files.clone(), dir, options).await?

@@ -5,6 +5,7 @@
 //! continues at an index that grows with time faster than any log.
 
 use holdfast_wire::id::POSITIONS_PER_MS;
+use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::seam::Seams;
 
 /// The years 2026 to 2069, in Unix milliseconds. Later ones would leave too little room below 2⁴⁸, from where on the
@@ -16,6 +17,9 @@ const SPREAD: u64 = 1 << 40;
 
 /// The index at which a group continues if its stored state is at index `applied`.
 pub(super) fn after(applied: u64, seams: &Seams) -> u64 {
+    if PlantedBug::VersionIdsRepeated.is_planted() {
+        return applied + 1;
+    }
     choose(applied, seams.clock.unix_millis(), seams.random.next_u128() as u64)
 }
 

@@ -68,8 +68,8 @@ pub use config::{Bootstrap, NodeConfig};
 pub use host::NodeMetrics;
 pub use identity::{IdentityError, InitialLayout, NodeIdentity};
 pub use restore::{
-    BackupGroup, BackupId, BackupSource, BackupSummary, MemoryBackup, RestoreConfig, RestoreError, RestoreProgress,
-    RestoreReport, RestoredNode, SourceError, SourceStream, restore_alone,
+    BackupGroup, BackupId, BackupSource, BackupSummary, RestoreConfig, RestoreError, RestoreProgress, RestoreReport,
+    RestoredNode, SourceError, SourceStream, restore_alone,
 };
 pub use room::{DiskRoom, NoDiskRoom};
 pub use salvage::{LostObject, RebuildPreview, Salvage, SalvageError, SurvivingData, SurvivingGroup};

@@ -8,6 +8,7 @@ use futures::{StreamExt, TryStreamExt};
 use holdfast_wire::backup::BackupRequest;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId};
+use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::request::Response;
 use holdfast_wire::service::{Body, ServiceResponse};
 use tokio::time::Instant;
@@ -61,7 +62,8 @@ async fn cut(handler: &Handler, group: GroupId, deadline: Instant) -> ServiceRes
 async fn whole_blob(handler: &Handler, group: GroupId, blob: BlobId) -> ServiceResponse {
     let custody = &handler.custody;
     let readable = readable::open(custody, group, blob, ExpectedBytes::ALL).await?;
-    let fallback = (!readable.is_assembled()).then(|| (custody.blobs.clone(), Arc::downgrade(&custody.member)));
+    let has_fallback = !readable.is_assembled() && !PlantedBug::BadBlockFinal.is_planted();
+    let fallback = has_fallback.then(|| (custody.blobs.clone(), Arc::downgrade(&custody.member)));
     let content = readable.content().await?;
 
     let stream =

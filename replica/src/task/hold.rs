@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_wire::planted::PlantedBug;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -20,6 +21,9 @@ impl BackupHolds {
     /// Sets when the hold of one backup expires; the present moment releases it.
     pub fn set(&self, backup: u64, until: Instant) {
         let (mut holds, now) = (self.0.lock(), Instant::now());
+        if until <= now && PlantedBug::HoldUnreleased.is_planted() {
+            return;
+        }
         holds.insert(Some(backup), until);
         holds.retain(|_, until| now < *until);
     }

@@ -24,6 +24,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use holdfast_wire::heartbeat::DISK_HUNG;
+use holdfast_wire::planted::PlantedBug;
 use tokio::time::Instant;
 
 use self::calls::{HUNG_TICKS, PendingCalls};
@@ -215,7 +216,8 @@ impl DiskWatchdog {
 
     fn all_calls(&self) -> impl Iterator<Item = (&str, &PendingCalls)> {
         let files = self.disks.iter().map(|disk| (&disk.name[..], &disk.calls));
-        [(&self.disks[0].name[..], &self.index_reads)].into_iter().chain(files)
+        let ignored = if PlantedBug::HungDiskUnnoticed.is_planted() { 2 } else { 0 };
+        [(&self.disks[0].name[..], &self.index_reads)].into_iter().chain(files).skip(ignored)
     }
 
     /// The disk with the longest directory that contains `path`.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_wire::heartbeat::{ClusterView, DIVERGED, Heartbeat};
 use holdfast_wire::id::GroupId;
+use holdfast_wire::planted::PlantedBug;
 
 use super::{ClusterStatus, ProblemKind, RaftGroupView};
 
@@ -43,7 +44,7 @@ impl ClusterStatus {
         }
         let mut diverged = BTreeSet::new();
         for ((group, index), sides) in reported {
-            if sides.len() > 1 && diverged.insert(group) {
+            if sides.len() > 1 && !PlantedBug::RollbackUnnoticed.is_planted() && diverged.insert(group) {
                 let title = self
                     .groups
                     .iter()

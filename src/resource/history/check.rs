@@ -8,6 +8,7 @@ use holdfast_wire::history::{HistoryQuery, HistoryResponse};
 use holdfast_wire::id::{BlobId, ObjectKey};
 use holdfast_wire::object::Summary;
 use holdfast_wire::placement;
+use holdfast_wire::planted::PlantedBug;
 use tokio::time::Instant;
 
 use super::{HistoryError, ask_shard};
@@ -50,7 +51,7 @@ impl<'a> RestoreCheck<'a> {
     pub fn expiry(&self, key: &ObjectKey, size: u64, tags: &[(String, String)]) -> Option<String> {
         let summary = Summary { size, modified_ms: self.now_ms, ..Summary::default() };
         let (due_ms, rule) = self.bucket.configuration.lifecycle.as_ref()?.current(key.as_str(), &summary, tags)?;
-        (due_ms < self.now_ms + LIFE_MIN_MS)
+        (due_ms < self.now_ms + LIFE_MIN_MS && !PlantedBug::RewindUnchecked.is_planted())
             .then(|| format!("the lifecycle rule {:?} would expire the object at once: change it first", rule.id))
     }
 
@@ -82,11 +83,37 @@ impl<'a> RestoreCheck<'a> {
                 // A split may have moved the key.
                 if !shard.contains(point) {
                     open.push((point, blob));
-                } else if found.contains(&blob) {
+                } else if found.contains(&blob) && !PlantedBug::RewindUnchecked.is_planted() {
                     unreadable.insert(blob);
                 }
             }
         }
         Ok(is_complete.then_some(unreadable))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_wire::handshake::ClusterSecret;
+    use holdfast_wire::lifecycle::{Expiration, Lifecycle, Rule};
+    use holdfast_wire::lock::DAY_MS;
+    use holdfast_wire::seam::Seams;
+
+    use super::*;
+    use crate::cluster::status::feeds::tests::photos;
+    use crate::cluster::tests::cluster;
+
+    #[tokio::test(start_paused = true)]
+    async fn an_object_that_would_expire_at_once_is_not_restored() {
+        let admin = Admin::new(cluster(None), &ClusterSecret::new(""), Seams::real());
+        let expiration = Some(Expiration::At(DAY_MS));
+        let rule = Rule { id: "dated".to_owned(), enabled: true, expiration, ..Rule::default() };
+        let mut bucket = photos();
+        bucket.configuration.lifecycle = Some(Lifecycle { rules: vec![rule], day_ms: DAY_MS, size_varies: false });
+
+        let key: ObjectKey = "k".parse().unwrap();
+        let expiry = |now_ms| RestoreCheck::new(&admin, &bucket, now_ms).unwrap().expiry(&key, 1, &[]);
+        assert_eq!(expiry(DAY_MS - LIFE_MIN_MS), None);
+        assert!(expiry(DAY_MS).is_some_and(|reason| reason.contains("dated")));
     }
 }

@@ -123,6 +123,9 @@ pub async fn remove(cluster: &Cluster, node: &str, accepted: RemovalOptions) -> 
     let remove = || cluster.place(PlacementChange::Remove(NodeId(id)), accepted.shared_zones);
     if accepted.lose_data {
         remove().await?;
+        if PlantedBug::DepartureUnawaited.is_planted() {
+            return Ok(DrainProgress::Removed { id });
+        }
         let waits = drain::describe(&status, cluster.router.pending_departures(NodeId(id)).await);
         return Ok(if waits.is_empty() { DrainProgress::Removed { id } } else { DrainProgress::Leaving { id, waits } });
     }
@@ -163,6 +166,7 @@ pub async fn removed(cluster: &Cluster, id: u64, lose_data: bool) -> Result<Drai
     // Every group would pass the tests for a mistyped ID.
     let waits = match cluster.has_never_had(NodeId(id)).await {
         Ok(true) => return Err(OperationError::NoSuchNode(id.to_string())),
+        Ok(false) if lose_data && PlantedBug::DepartureUnawaited.is_planted() => Vec::new(),
         Ok(false) if lose_data => drain::describe(&status, cluster.router.pending_departures(NodeId(id)).await),
         Ok(false) => handover(cluster, &status, id, false).await,
         Err(error) => vec![format!("the root group cannot confirm the removal: {error}")],
@@ -212,9 +216,56 @@ fn find(cluster: &Cluster, node: &str) -> Result<(ClusterStatus, NodeView), Oper
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
+    use bytes::Bytes;
+    use futures::FutureExt;
+    use futures::future::{BoxFuture, ready};
+    use holdfast_replica::protocol::NEXT_NODE_ID;
+    use holdfast_wire::error::CallError;
+    use holdfast_wire::handshake::{ClusterSecret, PeerIdentity};
+    use holdfast_wire::seam::{MemoryNet, Seams};
+    use holdfast_wire::service::Body;
+    use holdfast_wire::transport::{IdentityProvider, PeerHandler, serve};
+    use tokio::task::JoinSet;
+    use tokio_util::sync::CancellationToken;
+
     use super::*;
     use crate::cluster::status::tests::healthy;
-    use crate::cluster::tests::cluster;
+    use crate::cluster::tests::{cluster, cluster_on};
+
+    /// Node 1 of [`healthy`]. It only tells that there once was a node 4.
+    struct RootLeader;
+
+    impl PeerHandler for RootLeader {
+        fn handle(&self, path: &str, head: Bytes, _: Body) -> BoxFuture<'static, Result<(Bytes, Body), CallError>> {
+            if !NEXT_NODE_ID.has_path(path) {
+                return ready(Err(CallError::unavailable("no quorum"))).boxed();
+            }
+            ready(NEXT_NODE_ID.respond_now(&head, |()| Ok(NodeId(5)))).boxed()
+        }
+    }
+
+    impl IdentityProvider for RootLeader {
+        fn identity(&self) -> PeerIdentity {
+            PeerIdentity { cluster: Some(healthy().cluster), node: Some(NodeId(1)) }
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_whose_data_is_given_up_is_not_removed_until_its_groups_confirm_it() {
+        let (net, mut view) = (MemoryNet::default(), healthy());
+        view.layout.nodes[0].address = "n1:1".to_owned();
+        view.heartbeats[0].0.node = view.layout.nodes[0].clone();
+        let seams = Seams { net: net.host("n1"), ..Seams::real() };
+        let listener = seams.net.listen("n1:1").await.unwrap();
+        let (leader, mut server) = (Arc::new(RootLeader), JoinSet::new());
+        server.spawn(serve(listener, seams, ClusterSecret::new(""), leader.clone(), leader, CancellationToken::new()));
+
+        let progress = removed(&cluster_on(&net, Some(view)), 4, true).await;
+        let Ok(DrainProgress::Leaving { waits, .. }) = &progress else { panic!("{progress:?}") };
+        assert!(waits[0].contains("cannot confirm its copies"), "{waits:?}");
+    }
 
     /// Only the view of this cluster exists, so no leader ever runs the handover test.
     #[tokio::test(start_paused = true)]

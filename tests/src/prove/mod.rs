@@ -1,6 +1,6 @@
 //! The long test suite, which runs all reliability tests and records their results and confidence bounds.
 //!
-//! [`seeds`] (simulated clusters), [`planted_bugs`] (planted bugs, each of which must be found), [`real`] (processes
+//! [`seeds`] and [`search`] (simulated clusters), [`planted_bugs`] (planted bugs, each of which must be found), [`real`] (processes
 //! and file systems), [`ledger`] (what was run already), [`page`] (the table in `docs/results/reliability.md`). The
 //! fuzz targets have their own runner in `fuzz/src/search.rs`.
 
@@ -12,6 +12,7 @@ pub mod ledger;
 pub mod page;
 pub mod planted_bugs;
 pub mod real;
+pub mod search;
 pub mod seeds;
 pub mod soak;
 
@@ -39,6 +40,9 @@ pub enum HarnessError {
     /// Two runs with the same seed differed.
     #[error("the simulator is not deterministic: two runs with the same seed differ")]
     NotDeterministic,
+    /// Only a plan that fails can be shrunk.
+    #[error("the plan '{0}' passes")]
+    Passes(String),
     /// A run printed no results.
     #[error("no results in this output: {0}")]
     NoFigures(String),

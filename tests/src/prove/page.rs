@@ -17,7 +17,7 @@ fn begin(part: &str) -> String {
 /// The marker after every generated section.
 const END: &str = "<!-- prove:end -->";
 
-/// The simulation results, in total and per scenario.
+/// The simulation results, in total and per preset.
 pub fn seeds(sums: &BTreeMap<String, Sum>, safety: u64) -> String {
     let mut all = Sum::default();
     for sum in sums.values() {
@@ -34,7 +34,7 @@ pub fn seeds(sums: &BTreeMap<String, Sum>, safety: u64) -> String {
     let mut text = format!(
         "Runs that violated an invariant: {failed}. The runs covered {faults} faults, {operations} operations and \
          {acknowledged} acknowledged writes. They simulated {:.0} minutes in {cpu:.0} s of CPU, with {safety} s of \
-         faults per run.\n\nRuns/faults per scenario: ",
+         faults per run.\n\nRuns/faults per preset: ",
         simulated / 60.0
     );
     let each = sums.iter().map(|(name, sum)| format!("`{name}` {}/{}", sum.runs, sum.faults));
@@ -57,7 +57,7 @@ pub fn teeth(bites: &[PlantedBugResult]) -> String {
     let each = bites.iter().map(|bite| {
         let by = match (bite.finder, &bite.found) {
             (_, None) => "**not caught**".to_owned(),
-            (Finder::Seeds(scenario), Some((seed, _))) => format!("`{scenario}`, seed {seed}"),
+            (Finder::Seeds(preset), Some((seed, _))) => format!("`{preset}`, seed {seed}"),
             (Finder::Test(_), Some(_)) => "a unit test".to_owned(),
         };
         format!("`{}` ({by})", bite.fault)

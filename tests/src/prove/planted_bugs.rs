@@ -8,13 +8,12 @@ use holdfast_wire::planted::PlantedBug;
 use super::ledger::Ledger;
 use super::seeds::simulate;
 use super::{HarnessError, cpu_seconds, output, text};
-use crate::sim::scenario::Scenario;
 
 /// The test that must detect a bug.
 #[derive(Clone, Copy, Debug)]
 pub enum Finder {
-    /// Seeds of this scenario, from 1 on.
-    Seeds(Scenario),
+    /// Seeds of this preset, from 1 on.
+    Seeds(&'static str),
     /// The library test with this path.
     Test(&'static str),
 }
@@ -34,33 +33,33 @@ pub struct PlantedBugResult {
 const SEEDS: u64 = 40;
 /// Length of the safety phase.
 const SAFETY: u64 = 8;
-/// Bugs that break erasure coding in a way of their own, so that [`Scenario::Recode`] has to find them too.
+/// Bugs that break erasure coding in a way of their own, so that the preset `recode` has to find them too.
 const ALSO_WHEN_CODED: [PlantedBug; 2] = [PlantedBug::VoteEarly, PlantedBug::OrphanEarly];
 
 pub fn finder(fault: PlantedBug) -> Finder {
     match fault {
-        PlantedBug::VoteUnsynced => Finder::Seeds(Scenario::Election),
+        PlantedBug::VoteUnsynced => Finder::Seeds("election"),
         PlantedBug::EntriesUnsynced
         | PlantedBug::NameUnsynced
         | PlantedBug::BlobUnsynced
-        | PlantedBug::AppliedApart => Finder::Seeds(Scenario::Power),
+        | PlantedBug::AppliedApart => Finder::Seeds("power"),
         PlantedBug::RenamedUnsynced | PlantedBug::DirectorySkipped => {
             Finder::Test("blob::commit::tests::a_power_cut_leaves_a_groups_files_whole_or_unreported_and_absent")
         }
-        PlantedBug::OneReplica | PlantedBug::PurgeUnmarked | PlantedBug::AppliedTwice => Finder::Seeds(Scenario::Kill),
-        PlantedBug::LeaseUnchecked | PlantedBug::StaleList => Finder::Seeds(Scenario::Partition),
-        PlantedBug::HeartbeatWaits => Finder::Seeds(Scenario::SlowSync),
-        PlantedBug::VoteTimesOut | PlantedBug::CampaignInterrupted => Finder::Seeds(Scenario::SlowVoter),
+        PlantedBug::OneReplica | PlantedBug::PurgeUnmarked | PlantedBug::AppliedTwice => Finder::Seeds("kill"),
+        PlantedBug::LeaseUnchecked | PlantedBug::StaleList => Finder::Seeds("partition"),
+        PlantedBug::HeartbeatWaits => Finder::Seeds("slowsync"),
+        PlantedBug::VoteTimesOut | PlantedBug::CampaignInterrupted => Finder::Seeds("slowvoter"),
         PlantedBug::StallCounted => Finder::Test("node::tests::slow_syncs::stalls_of_all_processes_cause_no_election"),
         PlantedBug::EntriesAsHeartbeat
         | PlantedBug::HeartbeatUnsynced
         | PlantedBug::HeartbeatOtherLeader
         | PlantedBug::LeaderUnsynced
-        | PlantedBug::HeartbeatDeposed => Finder::Seeds(Scenario::Stall),
+        | PlantedBug::HeartbeatDeposed => Finder::Seeds("stall"),
         PlantedBug::ProposesWithoutLease => {
             Finder::Test("node::tests::slow_syncs::a_leader_proposes_nothing_after_a_stall_until_a_quorum_answers")
         }
-        PlantedBug::CorruptAsTorn => Finder::Seeds(Scenario::LogRot),
+        PlantedBug::CorruptAsTorn => Finder::Seeds("logrot"),
         // The simulation misses this bug, because repair restores the removed data from a node that still has it.
         PlantedBug::CollectsUploads => {
             Finder::Test("node::tests::collecting::an_upload_is_nobodys_orphan_before_its_entry_comes")
@@ -80,12 +79,12 @@ pub fn finder(fault: PlantedBug) -> Finder {
         }
         PlantedBug::RangeWidened => Finder::Test("index::tests::split::an_old_map_gives_no_range_back"),
         PlantedBug::ShareDoubled => Finder::Test("index::tests::split::halves_share_what_a_quota_left"),
-        PlantedBug::VoteEarly | PlantedBug::OldHeartbeat => Finder::Seeds(Scenario::Turnover),
-        PlantedBug::HandoverUnread => Finder::Seeds(Scenario::Decay),
+        PlantedBug::VoteEarly | PlantedBug::OldHeartbeat => Finder::Seeds("turnover"),
+        PlantedBug::HandoverUnread => Finder::Seeds("decay"),
         PlantedBug::HistoryEvicted
         | PlantedBug::RemovalUnkept
         | PlantedBug::HistoryLostInSplit
-        | PlantedBug::LaterChangeRewound => Finder::Seeds(Scenario::Rewind),
+        | PlantedBug::LaterChangeRewound => Finder::Seeds("rewind"),
         PlantedBug::TermLostInSplit => {
             Finder::Test("index::tests::replication::term::both_halves_of_a_split_keep_the_role_of_the_site")
         }
@@ -104,7 +103,7 @@ pub fn finder(fault: PlantedBug) -> Finder {
         PlantedBug::HoldersStale => {
             Finder::Test("node::tests::barrier::holders_are_counted_again_after_a_voter_change")
         }
-        PlantedBug::AllIsMajority => Finder::Seeds(Scenario::Absence),
+        PlantedBug::AllIsMajority => Finder::Seeds("absence"),
         PlantedBug::ParentOnly | PlantedBug::MapTrusted => {
             Finder::Test("node::tests::handover::a_leaving_node_keeps_its_files_for_a_shard_that_no_map_shows")
         }
@@ -120,10 +119,10 @@ pub fn finder(fault: PlantedBug) -> Finder {
         PlantedBug::VotesOnly => Finder::Test(
             "resource::node::tests::a_silent_node_without_votes_is_not_drained_until_the_leaders_confirm_it",
         ),
-        PlantedBug::TrailerUnsigned => Finder::Seeds(Scenario::Calm),
-        PlantedBug::SyncRetried => Finder::Seeds(Scenario::Disk),
-        PlantedBug::AdmitsEverything => Finder::Seeds(Scenario::Overload),
-        PlantedBug::SlowNodeUnnoticed => Finder::Seeds(Scenario::SlowNode),
+        PlantedBug::TrailerUnsigned => Finder::Seeds("calm"),
+        PlantedBug::SyncRetried => Finder::Seeds("disk"),
+        PlantedBug::AdmitsEverything => Finder::Seeds("overload"),
+        PlantedBug::SlowNodeUnnoticed => Finder::Seeds("slownode"),
         PlantedBug::CacheUnchecked => {
             Finder::Test("router::tests::bucket::a_deleted_bucket_is_forgotten_even_by_an_answer_under_way")
         }
@@ -137,7 +136,7 @@ pub fn finder(fault: PlantedBug) -> Finder {
         | PlantedBug::ParkedOvertaken
         | PlantedBug::StaleRules
         | PlantedBug::GapUntold
-        | PlantedBug::TargetUnchecked => Finder::Seeds(Scenario::Feed),
+        | PlantedBug::TargetUnchecked => Finder::Seeds("feed"),
         PlantedBug::LateReplica
         | PlantedBug::RemovalFirst
         | PlantedBug::EraUnchecked
@@ -153,7 +152,7 @@ pub fn finder(fault: PlantedBug) -> Finder {
         | PlantedBug::StandbyCached
         | PlantedBug::RemovalLost
         | PlantedBug::BacklogOmitted
-        | PlantedBug::SalvageReplicated => Finder::Seeds(Scenario::Sites),
+        | PlantedBug::SalvageReplicated => Finder::Seeds("sites"),
         PlantedBug::CodedOnMajority
         | PlantedBug::FragmentCounts
         | PlantedBug::OldWord
@@ -167,18 +166,79 @@ pub fn finder(fault: PlantedBug) -> Finder {
         | PlantedBug::KLostInSplit
         | PlantedBug::PutOnMajority
         | PlantedBug::FallbackSkipped
-        | PlantedBug::SeatsUnchecked => Finder::Seeds(Scenario::Recode),
-        PlantedBug::ZonesIgnored | PlantedBug::MachinesIgnored | PlantedBug::SpaceIgnored => {
-            Finder::Seeds(Scenario::Zones)
-        }
-        PlantedBug::LostAsFetching => Finder::Seeds(Scenario::Recode),
-        PlantedBug::MarkerIgnored => Finder::Seeds(Scenario::Disks),
-        PlantedBug::PendingDropped => Finder::Seeds(Scenario::Kill),
+        | PlantedBug::SeatsUnchecked => Finder::Seeds("recode"),
+        PlantedBug::ZonesIgnored | PlantedBug::MachinesIgnored | PlantedBug::SpaceIgnored => Finder::Seeds("zones"),
+        PlantedBug::LostAsFetching => Finder::Seeds("recode"),
+        PlantedBug::MarkerIgnored => Finder::Seeds("disks"),
+        PlantedBug::PendingDropped => Finder::Seeds("kill"),
         PlantedBug::ParkedUnreported => {
             Finder::Test("custody::wanted::tests::parked_blobs_are_reported_with_their_verdicts_and_all_get_their_turn")
         }
-        PlantedBug::CursorSkips => Finder::Seeds(Scenario::Wipe),
-        PlantedBug::Deaf => Finder::Seeds(Scenario::Volumes),
+        PlantedBug::CursorSkips => Finder::Seeds("wipe"),
+        PlantedBug::Deaf => Finder::Seeds("volumes"),
+        PlantedBug::HoldUnreleased => Finder::Test("node::tests::restore::a_backup_releases_its_own_hold_and_no_other"),
+        PlantedBug::JoinUnchecked => {
+            Finder::Test("node::tests::replacing::with_one_or_two_replicas_an_empty_node_waits_for_its_old_volume")
+        }
+        PlantedBug::RollbackUnnoticed => {
+            Finder::Test("node::tests::rollback::a_restored_volume_is_refused_before_it_votes_and_stays_refused")
+        }
+        PlantedBug::DeletedBucketKept => {
+            Finder::Test("node::tests::restore::a_bucket_that_was_deleted_between_the_cuts_leaves_nothing_behind")
+        }
+        PlantedBug::VersionIdsRepeated => {
+            Finder::Test("node::tests::restore::no_version_id_repeats_however_often_a_backup_is_restored")
+        }
+        PlantedBug::UnknownParentIgnored => {
+            Finder::Test("node::tests::salvaged_entries::the_blobs_of_a_shard_are_found_under_any_older_one")
+        }
+        PlantedBug::DeletedWithoutBytes => {
+            Finder::Test("node::tests::salvaged_entries::no_entry_of_any_kind_stays_without_its_bytes")
+        }
+        PlantedBug::SplitLinksKept => Finder::Test(
+            "node::tests::splitting::a_full_disk_drops_the_links_of_a_split_at_once_and_keeps_an_upload_in_flight",
+        ),
+        PlantedBug::HungDiskUnnoticed => {
+            Finder::Test("node::tests::disk_faults::an_idle_leader_with_a_hung_disk_counts_as_down_until_it_thaws")
+        }
+        PlantedBug::FormerDiskRefused => Finder::Test(
+            "node::tests::blob_disk::the_former_blob_disk_saves_an_object_even_after_the_other_nodes_have_restarted",
+        ),
+        PlantedBug::VanishedUnnoticed => {
+            Finder::Test("node::tests::scale::one_miss_in_a_read_of_a_client_or_a_peer_has_all_files_compared")
+        }
+        PlantedBug::LogLossUnnoticed => {
+            Finder::Test("log::tests::vanished::nothing_is_acknowledged_into_a_file_that_has_lost_its_name")
+        }
+        PlantedBug::DeletesUnlimited => Finder::Test("index::tests::history::quota::no_request_adds_rows_forever"),
+        PlantedBug::ClocksByDisk => Finder::Test("node::tests::clocks::a_machine_with_most_disks_has_one_vote"),
+        PlantedBug::RestoreExpires => Finder::Test(
+            "node::tests::restore::paused::an_old_backup_of_an_older_format_keeps_everything_across_a_split_and_a_power_cut",
+        ),
+        PlantedBug::SetbackUnnoticed => Finder::Test(
+            "index::tests::history::clock::only_the_keys_that_were_dated_ahead_fail_and_they_stay_as_they_are",
+        ),
+        PlantedBug::DoubtfulTimeUsed => {
+            Finder::Test("node::tests::clocks::two_clocks_that_disagree_date_no_write_until_a_third_decides")
+        }
+        PlantedBug::CacheVerified => {
+            Finder::Test("blob::device_tests::verification_finds_damage_below_the_cache_in_footers_and_last_blocks")
+        }
+        PlantedBug::BadBlockFinal => {
+            Finder::Test("node::tests::restore::a_backup_reads_past_a_bad_block_from_the_other_copies")
+        }
+        PlantedBug::RewindUnchecked => {
+            Finder::Test("resource::history::check::tests::an_object_that_would_expire_at_once_is_not_restored")
+        }
+        PlantedBug::DepartureUnawaited => Finder::Test(
+            "resource::node::tests::a_node_whose_data_is_given_up_is_not_removed_until_its_groups_confirm_it",
+        ),
+        PlantedBug::WayBackUntried => {
+            Finder::Test("replication::control::repeat_tests::no_write_is_paused_if_the_standby_fails_its_rehearsal")
+        }
+        PlantedBug::BacklogUnpreviewed => Finder::Test(
+            "replication::control::repeat_tests::the_preview_of_a_resumption_goes_on_to_the_backlog_after_the_last_key",
+        ),
         PlantedBug::RangeUnchecked => Finder::Test("index::tests::writes::every_write_asks_whether_its_key_lives_here"),
     }
 }
@@ -193,7 +253,7 @@ pub fn bite(
     let mut bites = Vec::new();
     let first = PlantedBug::ALL.into_iter().map(|(name, fault)| (name, finder(fault), format!("teeth/{name}")));
     let coded = PlantedBug::ALL.into_iter().filter(|(_, fault)| ALSO_WHEN_CODED.contains(fault));
-    let again = coded.map(|(name, _)| (name, Finder::Seeds(Scenario::Recode), format!("teeth/{name}/coded")));
+    let again = coded.map(|(name, _)| (name, Finder::Seeds("recode"), format!("teeth/{name}/coded")));
     for (name, finder, what) in first.chain(again) {
         if !wanted.is_empty() && !wanted.iter().any(|wanted| wanted == name) {
             continue;
@@ -203,7 +263,7 @@ pub fn bite(
             Some(known) => known,
             None => {
                 let found = match finder {
-                    Finder::Seeds(scenario) => by_seeds(sim, scenario, name)?,
+                    Finder::Seeds(preset) => by_seeds(sim, preset, name)?,
                     Finder::Test(test) => by_test(test, name)?,
                 };
                 let result = (found, cpu_seconds() - began);
@@ -220,10 +280,10 @@ pub fn bite(
 }
 
 /// The seed must pass without the bug and fail with it.
-fn by_seeds(sim: &Path, scenario: Scenario, name: &str) -> Result<Option<(u64, String)>, HarnessError> {
+fn by_seeds(sim: &Path, preset: &str, name: &str) -> Result<Option<(u64, String)>, HarnessError> {
     for seed in 1..=SEEDS {
-        let (sound, said) = simulate(sim, scenario, seed, SAFETY, &["--planted", name])?;
-        if sound || !simulate(sim, scenario, seed, SAFETY, &[])?.0 {
+        let (sound, said) = simulate(sim, preset, seed, SAFETY, &["--planted", name])?;
+        if sound || !simulate(sim, preset, seed, SAFETY, &[])?.0 {
             continue;
         }
         let why = said.lines().find(|line| line.starts_with("VIOLATED") || line.contains("panicked at"));

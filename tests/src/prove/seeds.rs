@@ -1,4 +1,4 @@
-//! Runs many simulated clusters and sums the results per scenario.
+//! Runs many simulated clusters and sums the results per preset.
 
 use std::collections::BTreeMap;
 use std::os::unix::process::ExitStatusExt;
@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 
 use super::ledger::Ledger;
 use super::{HarnessError, cpu_seconds, output, text};
-use crate::sim::scenario::Scenario;
+use crate::sim::plan::{SWARM, presets};
 
-/// The totals of one scenario.
+/// The totals of one preset.
 #[derive(Clone, Debug, Default)]
 pub struct Sum {
     pub runs: u64,
@@ -50,13 +50,13 @@ const SIGXCPU: i32 = 24;
 /// One run of the simulator in a process of its own; its output, and whether it passed.
 pub fn simulate(
     sim: &Path,
-    scenario: Scenario,
+    preset: &str,
     seed: u64,
     safety: u64,
     flags: &[&str],
 ) -> Result<(bool, String), HarnessError> {
     let mut command = Command::new(sim);
-    command.args([&scenario.to_string(), "--seed", &seed.to_string(), "--safety", &safety.to_string()]);
+    command.args([preset, "--seed", &seed.to_string(), "--safety", &safety.to_string()]);
     command.args(flags);
     let done = output(&mut command)?;
     let stood_still = done.status.signal() == Some(SIGXCPU);
@@ -67,8 +67,8 @@ pub fn simulate(
 /// Verifies that two processes with the same seed behave identically.
 pub fn prove_determinism(sim: &Path) -> Result<(), HarnessError> {
     // With erasure coding, the path of an upload depends on how long the syncs of blobs take.
-    for (scenario, seed, safety) in [(Scenario::Mixed, 7, 4), (Scenario::Recode, 3, 8)] {
-        if simulate(sim, scenario, seed, safety, &[])? != simulate(sim, scenario, seed, safety, &[])? {
+    for (preset, seed, safety) in [(SWARM, 7, 4), ("recode", 3, 8)] {
+        if simulate(sim, preset, seed, safety, &[])? != simulate(sim, preset, seed, safety, &[])? {
             return Err(HarnessError::NotDeterministic);
         }
     }
@@ -92,13 +92,13 @@ pub struct SeedPlan {
     pub first: u64,
     /// Length of the safety phase, seconds.
     pub safety: u64,
-    /// Total runs over all scenarios, including those of earlier invocations.
+    /// Total runs over all presets, including those of earlier invocations.
     pub runs: u64,
     /// CPU seconds that may be spent now.
     pub budget: f64,
 }
 
-/// Runs all scenarios equally often, with consecutive seeds, until there are enough runs or the budget is spent. Runs
+/// Runs the generator as often as all other presets together, with consecutive seeds, until there are enough runs or the budget is spent. Runs
 /// in the ledger are not repeated. `shown` is called after every seed.
 pub fn spend(
     sim: &Path,
@@ -110,20 +110,23 @@ pub fn spend(
     let (began, mut runs) = (cpu_seconds(), 0);
     for seed in wanted.first.. {
         let mut fresh = false;
-        for scenario in Scenario::ALL {
-            let what = format!("seeds/{}/{scenario}/{seed}", wanted.safety);
+        // Half of the runs are the generator's. Their seeds do not depend on the first one.
+        let count = presets().count() as u64 - 1;
+        let drawn = (0..count).map(|number| (SWARM, seed * count + number));
+        for (preset, seed) in presets().filter(|name| *name != SWARM).map(|name| (name, seed)).chain(drawn) {
+            let what = format!("seeds/{}/{preset}/{seed}", wanted.safety);
             let run = match ledger.result::<Run>(&what) {
                 Some(run) => run,
                 None if cpu_seconds() - began >= wanted.budget => continue,
                 None => {
                     fresh = true;
-                    let run = one(sim, scenario, seed, wanted.safety)?;
+                    let run = one(sim, preset, seed, wanted.safety)?;
                     ledger.keep(what, &run)?;
                     run
                 }
             };
             runs += 1;
-            let sum = sums.entry(scenario.to_string()).or_default();
+            let sum = sums.entry(preset.to_string()).or_default();
             if sum.add(&run.line).is_none() {
                 // The simulator crashed, which is a product failure without a result line.
                 sum.runs += 1;
@@ -146,15 +149,15 @@ pub fn missing(sums: &BTreeMap<String, Sum>, wanted: u64) -> u64 {
     wanted.saturating_sub(sums.values().map(|sum| sum.runs).sum())
 }
 
-fn one(sim: &Path, scenario: Scenario, seed: u64, safety: u64) -> Result<Run, HarnessError> {
+fn one(sim: &Path, preset: &str, seed: u64, safety: u64) -> Result<Run, HarnessError> {
     let before = cpu_seconds();
-    let (sound, said) = simulate(sim, scenario, seed, safety, &[])?;
+    let (sound, said) = simulate(sim, preset, seed, safety, &[])?;
     let line = said.lines().find(|line| line.contains(" simulated, ")).unwrap_or_default().to_owned();
     let broken = said.lines().find(|line| line.starts_with("VIOLATED") || line.contains("panicked at"));
     let violation = match (sound, broken) {
         (true, _) if line.is_empty() => return Err(HarnessError::NoFigures(said)),
         (true, _) => None,
-        (false, Some(why)) => Some(format!("{scenario} seed {seed}: {why}")),
+        (false, Some(why)) => Some(format!("{preset} seed {seed}: {why}")),
         // There is neither a verdict nor a panic, so it was killed externally or never started.
         (false, None) => return Err(HarnessError::NoFigures(said)),
     };
@@ -189,10 +192,10 @@ mod tests {
             missing(&spend(&program, wanted, ledger, |_| Ok(())).unwrap(), runs)
         };
         assert_eq!(left_out(&mut ledger, 30), 30);
-        let all = Scenario::ALL.len() as u64;
-        for scenario in Scenario::ALL {
-            let line = format!("{scenario} seed 1: 9.5 s simulated, 4 faults, 700 operations, 300 acknowledged writes");
-            ledger.keep(format!("seeds/8/{scenario}/1"), &Run { line, violation: None, cpu: 1.0 }).unwrap();
+        let all = presets().count() as u64 - 1;
+        for preset in presets().filter(|name| *name != SWARM) {
+            let line = format!("{preset} seed 1: 9.5 s simulated, 4 faults, 700 operations, 300 acknowledged writes");
+            ledger.keep(format!("seeds/8/{preset}/1"), &Run { line, violation: None, cpu: 1.0 }).unwrap();
         }
         assert_eq!(left_out(&mut ledger, all + 10), 10);
         assert_eq!(left_out(&mut ledger, all), 0);

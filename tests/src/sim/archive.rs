@@ -20,7 +20,7 @@ use holdfast_wire::service::Body;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::setup::Setup;
+use super::plan::{Kind, Plan, Setting};
 use crate::body;
 use crate::rng::Rng;
 
@@ -46,13 +46,13 @@ const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// The record of written objects. Clones share their state.
 #[derive(Clone)]
-pub struct Archive(Arc<Mutex<State>>);
+pub struct Archive(Arc<Mutex<State>>, Arc<Plan>);
 
 #[derive(Default)]
 struct State {
     /// One blob in so many is large, if any is.
     large_every: Option<u64>,
-    /// See [`Setup::uploads_through_leader`].
+    /// Whether the leader receives blobs whole and distributes them, as it does for the gateway in its own process.
     through_leader: bool,
     /// Set once the bucket exists.
     target: Option<(Router, Arc<Bucket>)>,
@@ -64,7 +64,7 @@ struct State {
     acked_by_all: Vec<BlobId>,
     filled: bool,
     finishing: bool,
-    verdict: Option<Result<u64, String>>,
+    ended: bool,
 }
 
 /// An object whose blob is uploaded, and not referenced yet.
@@ -77,14 +77,17 @@ pub struct PendingWrite {
 }
 
 impl Archive {
-    /// An empty archive, which has large blobs only if `large` is set.
-    pub fn new(setup: Setup, large: bool) -> Self {
-        let large_every = large.then(|| LARGE_PACE_MS / setup.upload_every.as_millis() as u64);
-        Self(Arc::new(Mutex::new(State {
-            large_every,
-            through_leader: setup.uploads_through_leader,
-            ..State::default()
-        })))
+    pub fn new(plan: &Plan) -> Self {
+        let has_large = plan.has_any(&[Kind::Erasure, Kind::Rearrange, Kind::Restore]);
+        let large_every = has_large.then(|| LARGE_PACE_MS.div_ceil(plan[Setting::UploadMs]));
+        // The lowest three bits of the seed select the script.
+        let through_leader = plan.has(Kind::Recode) && plan.seed / 8 % 2 == 1;
+        Self(Arc::new(Mutex::new(State { large_every, through_leader, ..State::default() })), Arc::new(plan.clone()))
+    }
+
+    /// The number of acknowledged objects.
+    pub fn acknowledged(&self) -> usize {
+        self.0.lock().acknowledged.len()
     }
 
     /// Suspends or resumes the uploads.
@@ -107,28 +110,28 @@ impl Archive {
         self.0.lock().keys.get(&blob).map(|number| format!("s3://archive/{number}"))
     }
 
-    /// Stops the uploads and starts the final reads.
+    /// Stops the uploads.
     pub fn finish(&self) {
         self.0.lock().finishing = true;
     }
 
-    /// Returns the number of acknowledged objects that were read back, or the first failure; `None` until all are read.
-    pub fn verdict(&self) -> Option<Result<u64, String>> {
-        self.0.lock().verdict.clone()
+    pub fn has_ended(&self) -> bool {
+        self.0.lock().ended
     }
 
-    /// Writes the backlog, uploads until [`finish`](Self::finish), and reads everything.
-    pub async fn write(self, router: Router, setup: Setup) {
+    /// Writes the backlog, and uploads until [`finish`](Self::finish).
+    pub async fn write(self, router: Router) {
+        let pause = Duration::from_millis(self.1[Setting::UploadMs]);
         let bucket = create_bucket(&router, "archive").await;
         self.0.lock().target = Some((router.clone(), bucket.clone()));
-        let backlog = (0..setup.backlog).map(|_| self.put(AckMode::Majority, Duration::ZERO));
+        let backlog = (0..self.1[Setting::Backlog]).map(|_| self.put(AckMode::Majority, Duration::ZERO));
         stream::iter(backlog.collect::<Vec<_>>()).buffer_unordered(PARALLEL).collect::<Vec<_>>().await;
         self.0.lock().filled = true;
-        let mut writers = vec![(AckMode::Majority, setup.upload_every, 0)];
-        writers.extend(setup.ack_all.then_some((AckMode::All, setup.upload_every * ALL_RARER, 0)));
-        writers.extend((0..STALLING).map(|_| (AckMode::Majority, setup.upload_every, STALL_MAX_MS)));
+        let mut writers = vec![(AckMode::Majority, pause, 0)];
+        writers.extend(self.1.has(Kind::AckAll).then_some((AckMode::All, pause * ALL_RARER, 0)));
+        writers.extend((0..STALLING).map(|_| (AckMode::Majority, pause, STALL_MAX_MS)));
         let writers = writers.into_iter().zip(0..).map(|((ack, pause, stall_max_ms), number)| {
-            let (archive, mut rng) = (&self, Rng::new(setup.seed ^ number << 32));
+            let (archive, mut rng) = (&self, Rng::new(self.1.seed ^ number << 32));
             async move {
                 while !archive.0.lock().finishing {
                     if !archive.0.lock().paused {
@@ -139,17 +142,28 @@ impl Archive {
             }
         });
         join_all(writers).await;
-        let verdict = self.read_all(&router).await;
-        self.0.lock().verdict = Some(verdict);
+        self.0.lock().ended = true;
     }
 
-    /// Reads every acknowledged object, and returns their number. `router` may be that of a restored cluster.
-    pub async fn read_all(&self, router: &Router) -> Result<u64, String> {
+    /// Uploads one more object, however many attempts that takes.
+    pub async fn add_one(&self) {
+        let before = self.acknowledged();
+        while self.acknowledged() == before {
+            self.put(AckMode::Majority, Duration::ZERO).await;
+            sleep(RETRY_DELAY).await;
+        }
+    }
+
+    /// Reads the first `count` acknowledged objects. `router` may be that of a restored cluster.
+    pub async fn read_first(&self, count: usize, router: &Router) -> Result<(), String> {
+        if count == 0 {
+            return Ok(());
+        }
+
         let (_, bucket) = self.target();
-        let numbers = self.0.lock().acknowledged.clone();
+        let numbers = self.0.lock().acknowledged[..count].to_vec();
         let reads: Vec<_> = numbers.iter().map(|number| read(router, &bucket, *number, self.len_of(*number))).collect();
-        stream::iter(reads).buffer_unordered(PARALLEL).try_collect::<()>().await?;
-        Ok(numbers.len() as u64)
+        stream::iter(reads).buffer_unordered(PARALLEL).try_collect().await
     }
 
     fn len_of(&self, number: u64) -> usize {
@@ -222,8 +236,8 @@ impl Archive {
     }
 }
 
-/// Sends a whole body to the shard's leader, once. The simulated gateways have no replica in their process, so their
-/// routers would send the fragments themselves.
+/// Sends a whole body to the shard's leader, once. The clients' host has no replica, so its router would send the
+/// fragments itself.
 async fn upload_through_leader(router: &Router, bucket: &Bucket, number: u64, body: Body) -> Option<UploadedBlob> {
     let view = router.membership().view();
     let group = view.shard_of(placement::hash(bucket.id, bucket.placement, &key(number)))?;
@@ -252,7 +266,7 @@ pub async fn create_bucket(router: &Router, name: &str) -> Arc<Bucket> {
 }
 
 /// The bytes of an object, by a strong read; `None` if there is none.
-pub async fn get(router: &Router, bucket: &Bucket, key: &ObjectKey) -> Result<Option<Vec<u8>>, RouteError> {
+async fn get(router: &Router, bucket: &Bucket, key: &ObjectKey) -> Result<Option<Vec<u8>>, RouteError> {
     let get = GetObject {
         bucket: bucket.id,
         key: key.clone(),

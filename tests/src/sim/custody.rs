@@ -27,16 +27,8 @@ use super::coding::contents::UploadedBlobs;
 use super::coding::file::SimBlobFile;
 use super::coding::history::CodingHistory;
 use super::coding::rules::{self, FormerShares};
+use super::plan::Kind;
 use super::status::{intact_files, rebuilds};
-
-/// How many copies of each blob there must be.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CopyRequirement {
-    /// A majority of the voters, as the custody guarantee requires.
-    Majority,
-    /// One copy on any node. This holds during a rolling upgrade, while older leaders promote learners that lack blobs.
-    LastCopy,
-}
 
 /// A group as of the highest entry that any member has ever applied.
 #[derive(Default)]
@@ -60,6 +52,7 @@ impl Shard {
 }
 
 /// Tracks the committed blobs and the nodes that must store them.
+#[derive(Default)]
 pub struct Custody {
     /// Every group that has applied an entry.
     pub groups: BTreeMap<GroupId, Shard>,
@@ -67,16 +60,9 @@ pub struct Custody {
     pub(super) history: CodingHistory,
     former: FormerShares,
     acked_by_all: BTreeSet<BlobId>,
-    demand: CopyRequirement,
 }
 
 impl Custody {
-    /// Creates a checker with no committed state.
-    pub fn new(demand: CopyRequirement) -> Self {
-        let (groups, uploads, history, former, acked_by_all) = Default::default();
-        Self { groups, uploads, history, former, acked_by_all, demand }
-    }
-
     /// The voter sets of all groups.
     pub fn voter_sets(&self) -> impl Iterator<Item = &BTreeSet<NodeId>> {
         self.groups.values().flat_map(|shard| &shard.voters)
@@ -169,13 +155,12 @@ impl Custody {
         let rebuilds = |voters: &BTreeSet<NodeId>| {
             rules::every_majority_rebuilds(&voters.iter().map(|voter| form(*voter)).collect::<Vec<_>>())
         };
-        let invariant = match self.demand {
-            CopyRequirement::Majority if !shard.voters.iter().all(is_enough) => "durable copies",
-            CopyRequirement::Majority if self.uploads.is_coded(blob) && !shard.voters.iter().all(rebuilds) => {
-                "majority rebuilds"
-            }
-            CopyRequirement::LastCopy if nodes().all(|node| form(node).is_none()) => "last copy",
-            CopyRequirement::Majority | CopyRequirement::LastCopy => return Ok(()),
+        let invariant = match cluster.plan.has(Kind::OldLeaders) {
+            false if !shard.voters.iter().all(is_enough) => "durable copies",
+            false if self.uploads.is_coded(blob) && !shard.voters.iter().all(rebuilds) => "majority rebuilds",
+            // During a rolling upgrade, older leaders promote learners that lack blobs.
+            true if nodes().all(|node| form(node).is_none()) => "last copy",
+            _ => return Ok(()),
         };
         let files: Vec<_> = nodes().filter_map(|node| Some(format!("node {node} had {}", form(node)?))).collect();
         Err(format!(

@@ -10,7 +10,7 @@ use holdfast_replica::file::{
 use holdfast_wire::id::{BlobId, GroupId};
 use parking_lot::Mutex;
 
-use super::setup::Setup;
+use super::plan::{Plan, Setting};
 
 /// A blob file at the moment at which it got its name.
 pub struct NamedFile {
@@ -32,7 +32,7 @@ pub struct Device {
     /// The disk as the running process sees it.
     attached: Option<SimulatedFiles>,
     delays_blobs: bool,
-    /// The delay of each blob, in ticks.
+    /// The delay of each blob, in milliseconds.
     pub blob_ms: u64,
     /// The size that it reports, if that is less than the disk's. The log is far larger than a simulated shard, so it
     /// does not count against this size.
@@ -52,13 +52,13 @@ pub struct Device {
 
 impl Device {
     /// The device of machine `at`.
-    pub fn new(setup: &Setup, at: usize, blob_ms: u64) -> Self {
+    pub fn new(plan: &Plan, at: usize, blob_ms: u64) -> Self {
         Self {
-            speed: setup.disk_speed(at),
+            speed: plan.disk_speed(at),
             attached: None,
-            delays_blobs: setup.delays_blobs(),
+            delays_blobs: plan[Setting::BlobMs] > 0,
             blob_ms,
-            size: setup.disk_size(at),
+            size: plan.disk_size(at),
             queue: mpsc::channel().1,
             syncing: None,
             hangs: false,
@@ -93,8 +93,7 @@ impl Device {
         Arc::new(Attached { disk, size: self.size, syncs, deleted: self.deleted.clone(), named: self.named.clone() })
     }
 
-    /// Advances by one millisecond.
-    pub fn step(&mut self) {
+    pub fn step(&mut self, mut ms: u64) {
         match self.hanging.take() {
             Some(job) if !self.hangs => self.release(job),
             None if self.hangs => self.hanging = self.queue.try_recv().ok(),
@@ -102,10 +101,11 @@ impl Device {
         }
         while let Some((job, left)) = self.syncing.take().or_else(|| Some((self.queue.try_recv().ok()?, self.blob_ms)))
         {
-            if left > 0 {
-                self.syncing = Some((job, left - 1));
+            if left > ms {
+                self.syncing = Some((job, left - ms));
                 return;
             }
+            ms -= left;
             self.release(job);
         }
     }
@@ -146,6 +146,10 @@ impl Attached {
 impl Files for Attached {
     fn open(&self, path: &Path, how: OpenMode) -> io::Result<Arc<dyn File>> {
         self.disk.open(path, how)
+    }
+
+    fn try_open(&self, path: &Path, how: OpenMode) -> io::Result<Arc<dyn File>> {
+        self.disk.try_open(path, how)
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {

@@ -24,8 +24,6 @@ pub struct Durable {
     held: BTreeMap<(GroupId, usize), u64>,
     /// Logs that were found purged in any check.
     pub purged: BTreeSet<(GroupId, usize)>,
-    /// A machine whose log is unreadable until its damaged disk is replaced.
-    pub damaged: Option<usize>,
     /// Where the logs on lost disks end.
     lost: BTreeMap<NodeId, BTreeMap<GroupId, u64>>,
 }
@@ -34,7 +32,7 @@ impl Durable {
     /// Resets the state of a machine whose disk was replaced.
     pub fn forget(&mut self, at: usize) {
         self.held.retain(|(_, machine), _| *machine != at);
-        self.damaged = self.damaged.filter(|damaged| *damaged != at);
+        self.lost.clear();
     }
 
     /// Records that a group has left a machine. It may return with an empty log before the next check.
@@ -55,7 +53,7 @@ impl Durable {
         // The log of a node with the wrong disks counts as it was before, among the lost ones.
         for (at, machine) in cluster.machines.iter().enumerate().filter(|(at, _)| !cluster.unpaired.contains_key(at)) {
             let Some(found) = log_of(&machine.disk) else { continue };
-            if found.is_err() && self.damaged == Some(at) {
+            if found.is_err() && cluster.rotten_log == Some(at) {
                 continue;
             }
             for LogMarks { group, last, leader, entries, .. } in

@@ -23,11 +23,14 @@ use holdfast_wire::transport::Client;
 use parking_lot::Mutex;
 
 use super::cluster::keys;
+use super::objects;
+use super::plan::{Kind, Plan, Setting};
 use crate::rng::Rng;
 
-/// The largest inline body of a gateway that caches or replicates, in bytes.
+/// The largest inline body of a gateway that replicates, in bytes.
 pub const SMALL_INLINE_MAX: u64 = 2048;
 
+#[derive(Clone)]
 pub struct GatewayPlan {
     pub name: String,
     /// The cluster secret.
@@ -35,36 +38,33 @@ pub struct GatewayPlan {
     pub seeds: Vec<String>,
     /// With a cache tier, the gateway also works on migrations.
     pub tier: Option<Arc<FaultyTier>>,
-    /// Whether the gateway delivers changes to targets and standbys.
-    pub delivers: bool,
-    /// Whether it also runs the jobs of replicated buckets and sites, and knows other keys than the root key.
-    pub replicates: bool,
+    pub plan: Plan,
 }
 
 impl GatewayPlan {
-    /// Runs the gateway forever.
-    pub async fn run(self, seams: Seams) {
+    /// Runs the gateway forever. In the process of a node, it shares that node's `membership`.
+    pub async fn run(self, membership: Option<Arc<Membership>>, seams: Seams) {
         let secret = ClusterSecret::new(self.secret);
-        let client = Client::new(seams.clone(), secret.clone());
-        let membership = Membership::start(client, None, self.seeds, seams.clone());
+        let membership = membership.unwrap_or_else(|| {
+            Membership::start(Client::new(seams.clone(), secret.clone()), None, self.seeds, seams.clone())
+        });
+        let replicates = self.plan.has(Kind::Sites);
         let router = Router::new(membership.clone(), seams.clone(), RouterOptions::default());
         let keys = keys();
         let root = RootKey::new(keys.access, SigningSecret::new(keys.secret)).expect("a valid key");
         let listener = GatewayConfig::new(format!("{}:9000", self.name), root);
         let cache = self.tier.map(|tier| {
             // Only one gateway also caches in memory, so that many reads reach the tier.
-            let memory = (self.name == "g1").then_some(8 << 20);
+            let memory = self.name.ends_with('1').then_some(8 << 20);
             Arc::new(BodyCache::new(memory, vec![tier], Some(&secret), seams.random.clone()))
         });
         let workers = listener.workers.clone();
         let migrates = cache.is_some();
         let remotes = remote_shared(&seams);
         let mut settings = GatewaySettings { secret, remotes, cache, ..GatewaySettings::new(listener, &seams) };
-        if migrates || self.replicates {
-            // Small bodies then become blobs, which are cached and replicated in their own way.
-            settings.s3.inline_max = SMALL_INLINE_MAX;
-        }
-        if self.replicates {
+        settings.s3.inline_max = self.plan[Setting::InlineMax];
+        settings.s3.keys = Some(objects::key_provider());
+        if replicates || self.plan.has(Kind::Tenants) {
             settings.identities = Some(Arc::new(router.clone()));
         }
         let (region, day_ms) = (settings.s3.region.clone(), settings.s3.lifecycle_day_ms);
@@ -75,13 +75,13 @@ impl GatewayPlan {
                 .spawn(MigrationJob::new(service.stores().clone(), seams.clock.clone(), day_ms).worker(seams.clone()));
         }
         if let Some((targets, replicator)) = service.targets().cloned().zip(service.replicator()) {
-            if self.replicates {
+            if replicates {
                 workers.spawn(ReplicationJob::new(replicator.clone()).worker(seams.clone()));
             }
-            if let Some(site) = service.site_replicator().filter(|_| self.replicates) {
+            if let Some(site) = service.site_replicator().filter(|_| replicates) {
                 workers.spawn(SiteJob::new(site).worker(seams.clone()));
             }
-            if self.delivers {
+            if replicates || self.plan.has(Kind::Feed) {
                 workers.spawn(
                     Delivery::new(router, targets, replicator, region, metrics.deliveries().clone(), seams.clone())
                         .worker(),

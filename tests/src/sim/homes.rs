@@ -59,7 +59,7 @@ impl WorstLoss {
 pub fn worst_loss(cluster: &Cluster, voters: &[NodeId]) -> WorstLoss {
     let [zone, machine] = [0, 1].map(|kind| {
         let domains: Vec<u8> =
-            voters.iter().filter_map(|id| cluster.setup.domain(machine(cluster, *id)?)[kind]).collect();
+            voters.iter().filter_map(|id| cluster.plan.domain(machine(cluster, *id)?)[kind]).collect();
         domains.iter().map(|one| domains.iter().filter(|other| *other == one).count()).max().unwrap_or(0)
     });
     WorstLoss { zone, machine }
@@ -72,7 +72,7 @@ fn machine(cluster: &Cluster, node: NodeId) -> Option<usize> {
 fn fits(cluster: &Cluster, custody: &Custody, place: &GroupPlacement, newcomer: NodeId) -> Result<(), String> {
     let rows = custody.groups.get(&place.group).into_iter().flat_map(|shard| shard.blobs.values());
     let bytes: u64 = rows.map(|row| row.len / u64::from(row.k.0)).sum();
-    match machine(cluster, newcomer).and_then(|at| Some((at, cluster.setup.disk_size(at)?))) {
+    match machine(cluster, newcomer).and_then(|at| Some((at, cluster.plan.disk_size(at)?))) {
         Some((at, size)) if bytes > size => {
             Err(format!("homes fit: {bytes} bytes of group {} go to {}, whose disk has {size}", place.group, name(at)))
         }
@@ -92,7 +92,7 @@ fn spreads(
         let is_usable = |at: usize| {
             let machine = &cluster.machines[at];
             let is_known = before.is_empty() || machine.started_ms + KNOWN_AFTER_MS <= cluster.now_ms();
-            machine.run_state == RunState::Enabled && is_known && cluster.setup.disk_size(at).is_none()
+            machine.run_state == RunState::Enabled && is_known && cluster.plan.disk_size(at).is_none()
         };
         let is_free = !place.voters.contains(node) && !before.contains(node) && !layout.draining.contains(node);
         is_free && machine(cluster, *node).is_some_and(is_usable)

@@ -5,12 +5,15 @@ use std::future::Future;
 use std::time::Duration;
 
 use tokio::runtime::{Builder, Runtime};
+use tokio::task::LocalSet;
 
 /// A host, which is idle unless it has a process.
 pub struct Host {
     runtime: Option<Runtime>,
-    /// The number of steps for which the process stays paused.
-    paused: u64,
+    /// The tasks that are not `Send`, if the process has had any.
+    local: Option<LocalSet>,
+    /// While it is set, the process does not run, but its clock does (`SIGSTOP`).
+    pub is_paused: bool,
     missed: Duration,
     /// The clock rate in thousandths of real speed, and the fraction of a step that is carried over.
     rate: u64,
@@ -19,7 +22,7 @@ pub struct Host {
 
 impl Default for Host {
     fn default() -> Self {
-        Self { runtime: None, paused: 0, missed: Duration::ZERO, rate: EVEN, owed: 0 }
+        Self { runtime: None, local: None, is_paused: false, missed: Duration::ZERO, rate: EVEN, owed: 0 }
     }
 }
 
@@ -41,19 +44,9 @@ impl Host {
         self.runtime.is_some()
     }
 
-    /// Whether its process is paused.
-    pub fn is_paused(&self) -> bool {
-        self.paused > 0
-    }
-
-    /// Pauses the process for `steps` steps while its clock keeps running (`SIGSTOP`).
-    pub fn pause(&mut self, steps: u64) {
-        self.paused = steps;
-    }
-
-    /// Ends the pause.
-    pub fn resume(&mut self) {
-        self.paused = 0;
+    /// Advances the clock of the process without running it.
+    pub fn suspend(&mut self, time: Duration) {
+        self.missed += time;
     }
 
     /// Sets the clock rate, in thousandths of real speed.
@@ -68,6 +61,10 @@ impl Host {
         }
     }
 
+    pub fn spawn_local(&mut self, work: impl Future<Output = ()> + 'static) {
+        self.local.get_or_insert_default().spawn_local(work);
+    }
+
     /// Runs `work` with the clock of the process. Outside of its runtime, `Instant::now` is the real time.
     pub fn within(&self, work: impl FnOnce()) {
         let _runtime = self.runtime.as_ref().map(Runtime::enter);
@@ -76,8 +73,11 @@ impl Host {
 
     /// Kills the process immediately.
     pub fn kill(&mut self) {
-        drop(self.runtime.take());
-        (self.paused, self.missed) = (0, Duration::ZERO);
+        let local = self.local.take();
+        self.within(|| drop(local));
+        self.runtime = None;
+        self.is_paused = false;
+        self.missed = Duration::ZERO;
     }
 
     /// Runs the process for one step of `time`. With clock drift, it occasionally runs zero or two steps.
@@ -90,17 +90,26 @@ impl Host {
             return;
         }
         let time = time * steps as u32;
-        if self.paused > 0 {
-            self.paused -= 1;
+        if self.is_paused {
             self.missed += time;
             return;
         }
         let missed = std::mem::take(&mut self.missed);
-        runtime.block_on(async {
+        let step = async {
             if !missed.is_zero() {
                 tokio::time::advance(missed).await;
             }
             tokio::time::sleep(time).await;
-        });
+        };
+        match &self.local {
+            Some(local) => local.block_on(runtime, step),
+            None => runtime.block_on(step),
+        }
+    }
+}
+
+impl Drop for Host {
+    fn drop(&mut self) {
+        self.kill();
     }
 }

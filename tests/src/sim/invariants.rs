@@ -34,8 +34,6 @@ pub struct InvariantChecker {
     pub furthest: BTreeMap<GroupId, (u64, usize)>,
     /// Groups that have left a running machine since this list was last cleared.
     pub left: Vec<(GroupId, usize)>,
-    /// The number of positions and terms compared.
-    pub checks: u64,
 }
 
 impl InvariantChecker {
@@ -69,7 +67,6 @@ impl InvariantChecker {
                 !left
             });
             for status in statuses {
-                self.checks += 1;
                 let group = status.group;
                 let who = || format!("group {group} on {}", name(at));
                 self.election(&status, &who())?;

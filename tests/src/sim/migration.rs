@@ -1,4 +1,4 @@
-//! The operator of [`Scenario::Migrate`](super::scenario::Scenario::Migrate). The workload's buckets begin as remote
+//! The operator of [`Kind::Migration`]. The workload's buckets begin as remote
 //! buckets. The unversioned one is migrated under load, and the versioned one stays remote. A third bucket with version
 //! histories, which nobody changes, is migrated too and compared with its source.
 
@@ -13,6 +13,8 @@ use parking_lot::Mutex;
 use tokio::time::sleep;
 
 use super::cluster::keys;
+use super::meetings::Meetings;
+use super::plan::Kind;
 use super::retry::{RETRY_DELAY, call, persist};
 use super::source::SOURCE_ADDRESS;
 use crate::body;
@@ -38,12 +40,13 @@ pub struct MigrationLog {
 pub struct MigrationOperator {
     admin: Admin,
     plan: Plan,
+    meetings: Meetings,
     pub log: Arc<Mutex<MigrationLog>>,
 }
 
 impl MigrationOperator {
-    pub fn new(admin: Admin, plan: Plan) -> Self {
-        Self { admin, plan, log: Arc::default() }
+    pub fn new(admin: Admin, plan: Plan, meetings: Meetings) -> Self {
+        Self { admin, plan, meetings, log: Arc::default() }
     }
 
     fn client(&self, address: &str) -> Raw {
@@ -122,6 +125,7 @@ impl MigrationOperator {
             if !view.working {
                 return view;
             }
+            self.meetings.record(Kind::Migration);
             last = state;
             sleep(RETRY_DELAY).await;
         }

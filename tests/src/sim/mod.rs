@@ -5,14 +5,13 @@
 //! turmoil steps runtimes in the same way, but is not used: its partitions drop bytes that TCP would retransmit, it has
 //! no disks, and it would add I/O features to tokio in every build of the workspace.
 //!
-//! The layers, from the bottom up: [`net`], [`host`] (a process that can be killed, paused and restarted), [`cluster`]
-//! (the topology), [`faults`] and [`operator`] (actions drawn from the seed), [`invariants`], [`custody`] and
-//! [`coding`] (checked after every tick), `pending` and `status` (checked periodically), and
-//! [`run`] (safety phase, liveness phase, result).
+//! The layers, from the bottom up: [`plan`] (what a run has), [`net`], [`host`] (a process that can be killed, paused
+//! and restarted), [`cluster`] (the topology), [`faults`] and [`operator`] (actions drawn from the seed), the clients,
+//! [`invariants`], [`custody`] and [`coding`] (checked after every tick), `pending` and `status` (checked
+//! periodically), and [`run`] (safety phase, liveness phase, result).
 
 mod acknowledgements;
 mod archive;
-mod backup;
 pub mod cluster;
 pub mod coding;
 pub mod custody;
@@ -24,18 +23,17 @@ mod gateway;
 mod homes;
 pub mod host;
 pub mod invariants;
+mod meetings;
 mod migration;
 pub mod net;
+mod objects;
 pub mod operator;
 mod pending;
-mod retention;
+pub mod plan;
 mod retry;
-mod rewind;
 pub mod run;
-pub mod scenario;
 pub mod setup;
 mod sites;
 mod source;
 pub mod stats;
 mod status;
-mod undelete;

@@ -20,6 +20,9 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::rng::Rng;
 
+pub const USUAL_LATENCY_US: (u64, u64) = (100, 1500);
+/// An address that leads to the S3 port of any running node, as that of a Kubernetes Service does.
+pub const SERVICE: &str = "service:9000";
 /// The maximum number of bytes in flight in one direction of a stream.
 const WINDOW: usize = 256 << 10;
 /// A lost segment is sent again after this long.
@@ -88,7 +91,7 @@ impl SimNet {
         Self(Arc::new(Mutex::new(State {
             rng: Rng::new(seed),
             now_us: 0,
-            latency_us: (100, 1500),
+            latency_us: USUAL_LATENCY_US,
             loss: 0,
             listeners: BTreeMap::new(),
             streams: BTreeMap::new(),
@@ -112,7 +115,8 @@ impl SimNet {
             for at in 0..2 {
                 let pipe = &mut stream.pipes[at];
                 let idle = pipe.under_way.is_empty() && (pipe.ended || pipe.fin.is_none());
-                if idle || cut.contains(&(stream.hosts[at].clone(), stream.hosts[1 - at].clone())) {
+                let (from, to) = (&stream.hosts[at], &stream.hosts[1 - at]);
+                if idle || cut.iter().any(|link| link.0 == *from && link.1 == *to) {
                     continue;
                 }
                 let mut news = false;
@@ -135,17 +139,21 @@ impl SimNet {
         self.0.lock().cut.insert((from.to_owned(), to.to_owned()));
     }
 
-    /// Heals every link, with the usual latency and no loss.
+    /// Heals one link that was [`cut`](Self::cut).
+    pub fn mend(&self, from: &str, to: &str) {
+        self.0.lock().cut.remove(&(from.to_owned(), to.to_owned()));
+    }
+
+    /// Heals every link.
     pub fn heal(&self) {
-        let state = &mut *self.0.lock();
-        state.cut.clear();
-        (state.latency_us, state.loss) = ((100, 1500), 0);
+        self.0.lock().cut.clear();
     }
 
     /// Sets the latency range in microseconds, and the loss rate in thousandths.
-    pub fn weather(&self, min: u64, max: u64, loss: u64) {
+    pub fn weather(&self, latency_us: (u64, u64), loss: u64) {
         let state = &mut *self.0.lock();
-        (state.latency_us, state.loss) = ((min, max), loss);
+        state.latency_us = latency_us;
+        state.loss = loss;
     }
 
     /// Adds `us` microseconds to everything that `host` sends to other hosts, also after healing.
@@ -178,6 +186,13 @@ fn host_of(address: &str) -> &str {
 }
 
 impl State {
+    fn resolve(&mut self, address: &str) -> String {
+        let serves =
+            |listener: &&String| address == SERVICE && listener.starts_with('n') && listener.ends_with(":9000");
+        let backends: Vec<&String> = self.listeners.keys().filter(serves).collect();
+        if backends.is_empty() { address.to_owned() } else { (*self.rng.pick(&backends)).clone() }
+    }
+
     fn delay(&mut self) -> u64 {
         let (min, max) = self.latency_us;
         let late = if self.loss > 0 && self.rng.below(1000) < self.loss { RETRANSMIT_US } else { 0 };
@@ -193,6 +208,7 @@ struct HostNet {
 impl Net for HostNet {
     fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Connection>>> {
         Box::pin(async move {
+            let address = &self.net.0.lock().resolve(address);
             let to = host_of(address).to_owned();
             let pair = (self.host.clone(), to.clone());
             let latency = self.net.0.lock().delay();

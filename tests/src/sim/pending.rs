@@ -43,8 +43,7 @@ impl PendingChecker {
         }
         self.due_ms = cluster.now_ms() + INTERVAL_MS * spacing;
         for (at, (_, horizon)) in &self.horizons {
-            let statuses = cluster.machines[*at].node.lock().as_ref().map(|node| node.statuses()).unwrap_or_default();
-            for status in statuses {
+            for status in cluster.statuses(*at) {
                 check_member(cluster, *at, &status, horizon.get(&status.group).copied().unwrap_or(0)).map_err(
                     |why| {
                         format!(

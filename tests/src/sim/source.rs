@@ -1,4 +1,4 @@
-//! The other S3 store of [`Scenario::Migrate`](super::scenario::Scenario::Migrate): a cluster of one node on one host.
+//! The other S3 store of a migration: a cluster of one node on one host.
 
 use std::sync::Arc;
 
@@ -10,6 +10,7 @@ use holdfast_wire::seam::Seams;
 
 use super::gateway::GatewayPlan;
 use super::host::Host;
+use super::plan::Plan;
 
 /// The name of its host.
 pub const SOURCE: &str = "s1";
@@ -35,6 +36,7 @@ impl SourceStore {
         let config = NodeConfig {
             name: SOURCE.to_owned(),
             data: "/data".into(),
+            blobs: None,
             peers: vec![(SOURCE.to_owned(), PEER_ADDRESS.to_owned())],
             listen: PEER_ADDRESS.to_owned(),
             address: PEER_ADDRESS.to_owned(),
@@ -45,17 +47,11 @@ impl SourceStore {
         };
         let (files, engine) = (Arc::new(self.disk.process()), Arc::new(self.engine.clone()));
         let seeds = vec![PEER_ADDRESS.to_owned()];
-        let gateway = GatewayPlan {
-            name: SOURCE.to_owned(),
-            secret: SECRET,
-            seeds,
-            tier: None,
-            delivers: false,
-            replicates: false,
-        };
+        let plan = Plan::draw("", "", 0).expect("the defaults are valid");
+        let gateway = GatewayPlan { name: SOURCE.to_owned(), secret: SECRET, seeds, tier: None, plan };
         self.host.start(async move {
             let _node = Node::start(config, seams.clone(), files, engine).await.expect("its disk has no faults");
-            gateway.run(seams).await;
+            gateway.run(None, seams).await;
         });
     }
 }

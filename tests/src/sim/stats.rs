@@ -12,8 +12,6 @@ pub struct RunStats {
     pub operations: u64,
     /// Acknowledged writes among them.
     pub acknowledged: u64,
-    /// The number of invariant checks.
-    pub checks: u64,
     /// Logs of groups that were purged on some machine.
     pub purged: u64,
     /// Shards at the end.
@@ -27,21 +25,16 @@ pub struct RunStats {
 
 impl fmt::Display for RunStats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { simulated_ms, faults, operations, acknowledged, checks, purged, shards, power_cuts, coding, sites } =
-            self;
+        let Self { simulated_ms, faults, operations, acknowledged, purged, shards, power_cuts, coding, sites } = self;
         let seconds = *simulated_ms as f64 / 1000.0;
         write!(f, "{seconds:.1} s simulated, {faults} faults, {operations} operations, ")?;
-        write!(f, "{acknowledged} acknowledged writes, ")?;
-        match sites {
-            Some(sites) => sites.fmt(f)?,
-            None => write!(f, "{checks} group checks, {purged} logs purged, {shards} shards")?,
-        }
+        write!(f, "{acknowledged} acknowledged writes, {purged} logs purged, {shards} shards")?;
+        sites.map_or(Ok(()), |sites| write!(f, ", {sites}"))?;
         if let PowerCutStats { total: total @ 1.., before_sync, torn } = *power_cuts {
             write!(f, ", {total} power cuts, {before_sync} before a sync of the log, {torn} torn logs")?;
         }
         let Some(SimCodingStats { blobs, fragments, paths }) = coding else { return write!(f, ", no erasure coding") };
-        write!(f, ", {blobs} blobs coded, {fragments} fragments written")?;
-        paths.map_or(Ok(()), |paths| write!(f, ", {paths}"))
+        write!(f, ", {blobs} blobs coded, {fragments} fragments written, {paths}")
     }
 }
 
@@ -62,8 +55,7 @@ pub struct SimCodingStats {
     pub blobs: u64,
     /// The fragment files that were written, on all machines.
     pub fragments: u64,
-    /// Set in a run of one cluster.
-    pub paths: Option<CodingPaths>,
+    pub paths: CodingPaths,
 }
 
 /// How many large blobs took each path to fragments or back.
@@ -92,8 +84,6 @@ impl fmt::Display for CodingPaths {
 pub struct SitesStats {
     /// Requests between the sites that were delayed, repeated or lost.
     pub disturbed: u64,
-    pub splits: u64,
-    pub drains: u64,
     pub planned: u64,
     pub forced: u64,
     /// Restores and salvages.
@@ -106,11 +96,11 @@ pub struct SitesStats {
 
 impl fmt::Display for SitesStats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { disturbed, splits, drains, planned, forced, recoveries, named, settings } = self;
+        let Self { disturbed, planned, forced, recoveries, named, settings } = self;
         write!(
             f,
-            "{disturbed} disturbed requests, {splits} splits, {drains} drains, {planned} planned switches, {forced} \
-             forced promotions, {recoveries} recoveries, {named} named versions, {settings} changes of settings"
+            "{disturbed} disturbed requests, {planned} planned switches, {forced} forced promotions, \
+             {recoveries} recoveries, {named} named versions, {settings} changes of settings"
         )
     }
 }

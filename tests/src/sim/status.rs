@@ -12,9 +12,9 @@ use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::cluster::{Cluster, Machine};
+use super::cluster::{Cluster, DISK_HUNG_MS, Machine};
 use super::coding::file::SimBlobFile;
-use super::scenario::DISK_HUNG_MS;
+use super::custody::Custody;
 
 /// The interval between two checks, in milliseconds.
 const INTERVAL_MS: u64 = 1000;
@@ -34,39 +34,39 @@ pub struct StatusChecker {
 
 impl StatusChecker {
     /// Call it after every tick.
-    pub fn check(&mut self, cluster: &Cluster) -> Result<(), String> {
+    pub fn check(&mut self, cluster: &Cluster, custody: &Custody) -> Result<(), String> {
         let now = cluster.now_ms();
         if now >= self.due_ms {
             self.due_ms = now + INTERVAL_MS;
             self.request(cluster);
         }
         let Some(status) = self.computed.lock().take() else { return Ok(()) };
-        let earlier = std::mem::take(&mut self.false_since);
+        let mut claims = false_tolerance(cluster, custody, &status);
         for group in &status.groups {
             let is_current = |member: &&MemberView| {
                 status.serves(group, member.node)
                     && (group.voters.contains(&member.node) || group.arriving.contains(&member.node))
             };
             for member in group.members.iter().filter(is_current) {
-                for (claim, tolerated_ms) in false_claims(cluster, &status, group, member) {
-                    let claim = format!("in group {}, node {} {claim}", group.id, member.node);
-                    let since = earlier.get(&claim).copied().unwrap_or(now);
-                    if now - since >= tolerated_ms {
-                        return Err(format!(
-                            "honest status: {claim}; it says {:?} {:?}",
-                            status.problems, status.doing
-                        ));
-                    }
-                    self.false_since.insert(claim, since);
-                }
+                let name = |(claim, ms)| (format!("in group {}, node {} {claim}", group.id, member.node), ms);
+                claims.extend(false_claims(cluster, &status, group, member).into_iter().map(name));
             }
+        }
+
+        let earlier = std::mem::take(&mut self.false_since);
+        for (claim, tolerated_ms) in claims {
+            let since = earlier.get(&claim).copied().unwrap_or(now);
+            if now - since >= tolerated_ms {
+                return Err(format!("honest status: {claim}; it says {:?} {:?}", status.problems, status.doing));
+            }
+            self.false_since.insert(claim, since);
         }
         Ok(())
     }
 
     /// The ages of heartbeats can only be read in the runtime of their receiver.
     fn request(&self, cluster: &Cluster) {
-        let running = cluster.machines.iter().filter(|machine| !machine.host.is_paused());
+        let running = cluster.machines.iter().filter(|machine| !machine.host.is_paused);
         let running: Vec<&Machine> = running.filter(|machine| machine.node.lock().is_some()).collect();
         let Some(machine) = running.get((cluster.now_ms() / INTERVAL_MS) as usize % running.len().max(1)) else {
             return;
@@ -77,6 +77,30 @@ impl StatusChecker {
             *computed.lock() = membership.view().report(Instant::now()).map(|view| ClusterStatus::of(&view));
         });
     }
+}
+
+/// The groups that would not survive as many more failures as the status claims.
+fn false_tolerance(cluster: &Cluster, custody: &Custody, status: &ClusterStatus) -> Vec<(String, u64)> {
+    let Some(claimed) = status.tolerance.map(|tolerance| tolerance.nodes).filter(|nodes| *nodes > 0) else {
+        return Vec::new();
+    };
+    let outage = |voter: &NodeId| match cluster.machines.iter().find(|machine| machine.id == Some(*voter)) {
+        Some(machine) if machine.host.runs() && !machine.disk.hangs() => None,
+        Some(machine) => Some((voter.0, machine.lives, machine.device.hung_ms)),
+        None => Some((voter.0, 0, 0)),
+    };
+
+    let mut claims = Vec::new();
+    for (group, shard) in &custody.groups {
+        for voters in &shard.voters {
+            let outages: Vec<_> = voters.iter().filter_map(outage).collect();
+            if 2 * (outages.len() + claimed) >= voters.len() {
+                let claim = format!("{claimed} nodes may fail, but of {voters:?} in group {group}, {outages:?} have");
+                claims.push((claim, STALE_MS));
+            }
+        }
+    }
+    claims
 }
 
 /// What the status wrongly says about one member, each with the time for which that is tolerated.

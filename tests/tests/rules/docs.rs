@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use holdfast_tests::prove::real::SUITES;
-use holdfast_tests::sim::scenario::Scenario;
+use holdfast_tests::sim::plan::presets;
 use holdfast_wire::planted::PlantedBug;
 
 /// Folders whose files pages name.
@@ -161,12 +161,12 @@ fn every_page_is_in_the_table_of_contents() {
 }
 
 #[test]
-fn the_reliability_page_lists_every_scenario_planted_bug_suite_and_fuzz_target() {
+fn the_reliability_page_lists_every_preset_planted_bug_suite_and_fuzz_target() {
     let page = fs::read_to_string(root().join("docs/internals/reliability.md")).unwrap();
     let corpus = fs::read_dir(root().join("fuzz/corpus")).unwrap().map(|entry| entry.unwrap().file_name());
     let lists: [(&str, Vec<String>); 4] = [
-        ("Scenarios and planted bugs", Scenario::ALL.map(|scenario| scenario.to_string()).into()),
-        ("Scenarios and planted bugs", PlantedBug::ALL.map(|(name, _)| name.to_owned()).into()),
+        ("Presets and planted bugs", presets().map(str::to_owned).collect()),
+        ("Presets and planted bugs", PlantedBug::ALL.map(|(name, _)| name.to_owned()).into()),
         ("Real fault tests", SUITES.map(|suite| suite.module.to_owned()).into()),
         ("Fuzz targets", corpus.map(|name| name.to_string_lossy().replace(".tar.gz", "")).collect()),
     ];

@@ -1,4 +1,4 @@
-//! The quick simulation: as many runs as fit in sixteen CPU seconds, beginning with the scenario whose turn it is.
+//! The quick simulation: as many runs as fit in sixteen CPU seconds, of the generator and of the presets, beginning with the one whose turn it is.
 //! `SIM_CPU_SECONDS=600` extends it, and `make prove` runs the long version with planted bugs.
 
 use std::path::PathBuf;
@@ -24,13 +24,12 @@ fn no_seed_of_the_quick_gate_breaks_a_promise() {
     let half = u64::max(budget / 2, 1).to_string();
     // The Makefile reads it from `.ci/turn`.
     let turn = format!("--turn={}", std::env::var("SIM_TURN").as_deref().unwrap_or("0"));
-    let run = |(scenarios, first, erasure)| {
-        sim(&[scenarios, &turn, "--seed", first, "--seeds", "100000", "--safety", "5", "--budget", &half, erasure])
+    let run = |(presets, safety)| {
+        sim(&[presets, &turn, "--seed", "100", "--seeds", "100000", "--safety", safety, "--budget", &half])
     };
     std::thread::scope(|scope| {
         // The budget ends within the first seeds, so each side takes one half.
-        let operated = "turnover,volumes,operator,absence";
-        let sides = [("all", "100", "--erasure=true"), (operated, "200100", "--erasure=false")];
+        let sides = [("all", "4"), ("swarm", "2")];
         for side in sides.map(|side| scope.spawn(move || run(side))) {
             let (sound, text) = side.join().expect("the run does not panic");
             println!("{text}");

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_wire::balance::FailureDomain;
+use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::seam::{TimeBounds, split_disk};
 
 use crate::membership::SUSPECT_AFTER;
@@ -88,6 +89,7 @@ fn by_machine<'a>(nodes: &[NodeClock<'a>]) -> BTreeMap<MachineKey<'a>, Vec<Shown
     for node in nodes {
         let (port, _) = split_disk(node.address);
         let machine = names.get(port).copied().unwrap_or(MachineKey::PeerPort(port));
+        let machine = if PlantedBug::ClocksByDisk.is_planted() { MachineKey::PeerPort(node.address) } else { machine };
         machines.entry(machine).or_default().extend(node.shown);
     }
     machines

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_wire::id::{BlobId, GroupId};
+use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::seam::Clock;
 use tokio::time::Instant;
 
@@ -56,7 +57,7 @@ pub(super) async fn run(custody: &Custody, group: &Arc<RaftGroup>, size: u64) ->
 pub async fn patrol(custody: &Custody, state: &mut Patrol) -> Result<(), PendingError> {
     let mut groups = custody.member.groups();
     groups.retain(|group| group.index().blob_totals().is_some_and(|totals| totals.blobs > 0));
-    if groups.is_empty() || custody.repair.limits.spot_check == 0 {
+    if groups.is_empty() || custody.repair.limits.spot_check == 0 || PlantedBug::VanishedUnnoticed.is_planted() {
         return Ok(());
     }
 
@@ -79,6 +80,10 @@ pub async fn patrol(custody: &Custody, state: &mut Patrol) -> Result<(), Pending
 /// been looked up again.
 pub fn suspect(custody: &Custody, group: &RaftGroup, blob: BlobId) -> Result<(), IndexError> {
     if group.index().references(blob)? > 0 && !is_queued(custody, group, blob)? {
+        if PlantedBug::VanishedUnnoticed.is_planted() {
+            custody.repair.want(group.id(), blob);
+            return Ok(());
+        }
         custody.repair.with(group.id(), |queue| queue.suspect(blob));
         custody.repair.room.notify_one();
     }

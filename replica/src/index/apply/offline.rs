@@ -3,6 +3,7 @@
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::id::BucketId;
 use holdfast_wire::migration::KeyState;
+use holdfast_wire::planted::PlantedBug;
 
 use super::draft::Draft;
 use super::{bucket, multipart, undelete, version};
@@ -22,6 +23,7 @@ pub fn remove(draft: &mut Draft<'_>, BlobReference { bucket, key, named }: &Blob
             let found = version::find(draft, *bucket, key, summary.version())?;
             found.map_or(Ok(()), |found| version::destroy(draft, *bucket, key, &found))
         }
+        ReferenceKind::Deleted(_) if PlantedBug::DeletedWithoutBytes.is_planted() => Ok(()),
         ReferenceKind::Deleted(summary) => undelete::forget_one(draft, *bucket, key, summary.seq).map(drop),
         ReferenceKind::Upload(upload) => {
             let place = draft.record(&key::by_upload(Table::UploadIds, *upload))?;

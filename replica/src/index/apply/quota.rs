@@ -9,6 +9,7 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::format::HISTORY_DETAIL_FORMAT;
 use holdfast_wire::history::HistoryUsage;
 use holdfast_wire::id::BucketId;
+use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::replication::SiteRole;
 use holdfast_wire::request::{Amend, Amendment, Refusal, Write};
 use holdfast_wire::usage::{QuotaShare, Usage};
@@ -33,7 +34,9 @@ impl GrowthCheck {
         let is_limited = match write {
             Write::Rewind(_) | Write::RestrictedRewind(..) => false,
             Write::Amend(Amend { change: Amendment::Tags(tags), .. }) => !tags.is_empty(),
-            Write::Delete { .. } => draft.format() >= HISTORY_DETAIL_FORMAT,
+            Write::Delete { .. } => {
+                draft.format() >= HISTORY_DETAIL_FORMAT && !PlantedBug::DeletesUnlimited.is_planted()
+            }
             _ => true,
         };
         (is_limited && SiteRole::of(bucket) != Some(SiteRole::Standby)).then(|| Self {

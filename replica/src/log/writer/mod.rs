@@ -323,7 +323,8 @@ impl LogWriter {
             let bytes = encoder.finish();
             let Segment { direct: file, path, len, .. } = &*segment;
             // A truncated spare must not be started, and a write at the very end would hide a truncation.
-            if end == 0 || end + bytes.len() as u64 >= *len {
+            let is_checked = !PlantedBug::LogLossUnnoticed.is_planted();
+            if is_checked && (end == 0 || end + bytes.len() as u64 >= *len) {
                 check_in_place(&**file, path, *len)?;
             }
             file.write_direct_at(&bytes, end)?;
@@ -332,7 +333,7 @@ impl LogWriter {
                 true => file.sync_data()?,
                 false => {}
             }
-            check_in_place(&**file, path, *len).map(|()| bytes)
+            if is_checked { check_in_place(&**file, path, *len).map(|()| bytes) } else { Ok(bytes) }
         };
         let bytes = self.lane.run(work).await?;
         let len = bytes.len() as u64;

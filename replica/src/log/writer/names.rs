@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_wire::planted::PlantedBug;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
@@ -48,7 +49,11 @@ impl NamedFile {
     }
 
     fn check(&self) -> io::Result<()> {
-        check_in_place(&*self.file, &self.path, self.len)
+        if PlantedBug::LogLossUnnoticed.is_planted() {
+            Ok(())
+        } else {
+            check_in_place(&*self.file, &self.path, self.len)
+        }
     }
 
     fn copy_back(&mut self, files: &dyn Files) -> io::Result<()> {

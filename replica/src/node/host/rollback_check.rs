@@ -15,6 +15,7 @@ use futures::future::join_all;
 use holdfast_cluster::worker::{Activity, Next, Worker};
 use holdfast_wire::heartbeat::DurableMark;
 use holdfast_wire::id::{GroupId, NodeId};
+use holdfast_wire::planted::PlantedBug;
 use tokio::time::Instant;
 
 use super::hosted::HostedGroups;
@@ -75,7 +76,8 @@ impl RollbackCheck {
             let _unchanged = self.hosted.changing.lock().await;
             for seen in marks {
                 let stored = self.stored(seen.group, opened);
-                if stored.term < seen.term || stored.index < seen.index {
+                if (stored.term < seen.term || stored.index < seen.index) && !PlantedBug::RollbackUnnoticed.is_planted()
+                {
                     self.refuse_directory(&peer.name, seen, stored);
                     return false;
                 }

@@ -1,4 +1,4 @@
-//! A backup in memory, for simulations and tests.
+//! A backup in memory, for tests.
 
 use std::collections::BTreeMap;
 

@@ -20,6 +20,7 @@ mod blobs;
 mod cluster;
 mod error;
 mod fit;
+#[cfg(test)]
 mod memory;
 mod plan;
 mod planner;
@@ -37,6 +38,7 @@ use std::sync::Arc;
 pub use alone::{RestoredNode, restore_alone};
 pub(super) use cluster::run;
 pub use error::RestoreError;
+#[cfg(test)]
 pub use memory::MemoryBackup;
 pub(super) use plan::RestorePlan;
 pub use progress::RestoreProgress;

@@ -11,7 +11,8 @@ use holdfast_wire::request::TrailingField;
 use super::*;
 use crate::index::command::{Command, Envelope};
 use crate::index::{CommittedEntry, Index, reconcile_buckets};
-use crate::node::{MemoryBackup, RestoreConfig, RestoreError, RestoreProgress, restore_alone};
+use crate::node::restore::MemoryBackup;
+use crate::node::{RestoreConfig, RestoreError, RestoreProgress, restore_alone};
 use crate::position::Position;
 
 impl Cluster {
@@ -261,6 +262,23 @@ async fn a_backup_that_lacks_something_is_not_started_on() {
     let new = Cluster::empty(1, 1);
     let cut_off = new.restore(0, &kept).await.unwrap_err();
     assert!(matches!(cut_off, RestoreError::Rows { group: GroupId(1), .. }), "{cut_off}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_backup_reads_past_a_bad_block_from_the_other_copies() {
+    let cluster = Cluster::start(3, NodeConfig::default()).await;
+    let bucket = cluster.create_bucket("photos").await.id;
+    let bytes: Bytes = (0..1_100_003_u32).map(|at| (at % 251) as u8).collect();
+    let blob = cluster.put_blob(bucket, "large", bytes.clone()).await;
+    let group = cluster.shard_of(bucket, &"large".parse().unwrap());
+    sleep(Duration::from_secs(5)).await;
+
+    // Opening the file does not reveal damage in its last block.
+    let name = blob.to_string();
+    let path = std::path::PathBuf::from(format!("/data/blobs/{group}/{}/{name}", &name[..2]));
+    cluster.disks[0].corrupt(&path, |file| file[1_100_000] ^= 1).unwrap();
+    let (_, read) = cluster.backup(0, BackupRequest::Blob { group, blob }).await.expect("two copies are intact");
+    assert!(read == bytes, "the backup has other bytes");
 }
 
 #[tokio::test(start_paused = true)]

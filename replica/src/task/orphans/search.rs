@@ -94,7 +94,7 @@ impl OrphanSearch {
         }
         let split = group.index().last_split().map(|split| split.child);
         if split > progress.split || self.due.is_some_and(|due| due <= now) {
-            progress.after_split |= split > progress.split;
+            progress.after_split |= split > progress.split && !PlantedBug::SplitLinksKept.is_planted();
             (progress.split, progress.next, self.due) = (split, Some(0), None);
         }
     }

@@ -15,6 +15,10 @@ use crate::rng::Rng;
 use crate::sim::disk::Device;
 use crate::sim::faults::segments;
 use crate::sim::host::Host;
+use crate::sim::plan::Kind;
+
+/// The reason of a process that has exited because it was told to.
+const STOPPED: &str = "it was stopped";
 
 /// Whether a machine is meant to run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,6 +71,10 @@ pub struct Machine {
     pub lives: u64,
     /// When the last of them started, in milliseconds.
     pub started_ms: u64,
+    /// The supervisor starts no process before this time.
+    pub down_until_ms: u64,
+    /// Until this time, a fault of the disk explains why the process fails.
+    pub excused_until_ms: u64,
 }
 
 impl Machine {
@@ -87,13 +95,14 @@ impl Cluster {
     pub fn add(&mut self) -> usize {
         let at = self.machines.len();
         let clock = self.clock();
-        let disk = SimulatedFiles::new(self.seed.wrapping_mul(31) + at as u64);
+        let disk = SimulatedFiles::new(self.plan.seed.wrapping_mul(31) + at as u64);
         self.config.blobs.iter().for_each(|blobs| disk.mount_empty(blobs));
+        let host = self.new_host();
         self.machines.push(Machine {
-            host: Host::default(),
+            host,
             disk: disk.with_clock(Arc::new(clock.clone())),
             engine: MemoryEngine::with_power_cuts(),
-            device: Device::new(&self.setup, at, if self.slow { self.setup.blob_ms(at) } else { 0 }),
+            device: Device::new(&self.plan, at, if self.slow { self.plan.blob_ms(at) } else { 0 }),
             id: None,
             run_state: RunState::Enabled,
             node: Arc::default(),
@@ -101,6 +110,8 @@ impl Cluster {
             clock,
             lives: 0,
             started_ms: 0,
+            down_until_ms: 0,
+            excused_until_ms: 0,
         });
         self.start(at);
         at
@@ -110,7 +121,7 @@ impl Cluster {
     pub fn slow_down(&mut self) {
         self.slow = true;
         for (at, machine) in self.machines.iter_mut().enumerate() {
-            machine.device.blob_ms = self.setup.blob_ms(at);
+            machine.device.blob_ms = self.plan.blob_ms(at);
         }
     }
 
@@ -124,19 +135,17 @@ impl Cluster {
         format!("the disks of {} have {speed:?}", names.join(" "))
     }
 
-    /// Gives all disks their usual speed.
-    pub fn unthrottle(&mut self) {
-        for (at, machine) in self.machines.iter_mut().enumerate() {
-            machine.device.set_speed(self.setup.disk_speed(at));
-        }
+    /// Gives some disks their usual speed.
+    pub fn unthrottle(&mut self, machines: impl IntoIterator<Item = usize>) {
+        machines.into_iter().for_each(|at| self.machines[at].device.set_speed(self.plan.disk_speed(at)));
     }
 
     /// Makes all disks as fast as the fastest, or undoes that. Uploads begin as copies while one disk is much slower.
     pub fn level_disks(&mut self, is_level: bool) {
-        let fastest_ms = (0..self.machines.len()).map(|at| self.setup.blob_ms(at)).min().filter(|_| is_level);
+        let fastest_ms = (0..self.machines.len()).map(|at| self.plan.blob_ms(at)).min().filter(|_| is_level);
         if self.slow {
             for (at, machine) in self.machines.iter_mut().enumerate() {
-                machine.device.blob_ms = fastest_ms.unwrap_or_else(|| self.setup.blob_ms(at));
+                machine.device.blob_ms = fastest_ms.unwrap_or_else(|| self.plan.blob_ms(at));
             }
         }
     }
@@ -144,7 +153,7 @@ impl Cluster {
     /// The configuration of replica number `at`.
     pub fn node_config(&self, at: usize) -> NodeConfig {
         let (name, address) = peer(at);
-        let [zone, machine] = self.setup.domain(at);
+        let [zone, machine] = self.plan.domain(at);
         let zone = zone.map(|zone| format!("zone-{zone}")).unwrap_or_default();
         let machine = machine.map(|machine| format!("machine-{machine}")).unwrap_or_default();
         NodeConfig {
@@ -165,8 +174,10 @@ impl Cluster {
         let machine = &mut self.machines[at];
         machine.lives += 1;
         machine.started_ms = self.elapsed_ms;
+        machine.down_until_ms = 0;
         let (life, clock) = (machine.lives, machine.clock.clone());
         let (seams, config) = (self.seams(&name(at), clock, life), self.node_config(at));
+        let gateway = self.plan.has(Kind::Embedded).then(|| self.gateway_plan(name(at)));
         let machine = &mut self.machines[at];
         let files = machine.device.attach(machine.disk.process());
         let engine = Arc::new(machine.engine.clone());
@@ -174,11 +185,19 @@ impl Cluster {
         machine.died = Arc::default();
         let (slot, died) = (machine.node.clone(), machine.died.clone());
         machine.host.start(async move {
-            let failed = match Node::start(config, seams, files, engine).await {
+            let failed = match Node::start(config, seams.clone(), files, engine).await {
                 Ok(node) => {
+                    if let Some(gateway) = gateway {
+                        tokio::spawn(gateway.run(Some(node.membership().clone()), seams));
+                    }
                     let failed = node.failure();
                     *slot.lock() = Some(node);
-                    failed.await
+                    let why = failed.await;
+                    // Like the program, a process that is stopping no longer watches for failures.
+                    if slot.lock().is_none() {
+                        return;
+                    }
+                    why
                 }
                 Err(error) => format!("not started: {error}"),
             };
@@ -193,6 +212,51 @@ impl Cluster {
         machine.host.kill();
         machine.device.detach();
         machine.node = Arc::default();
+    }
+
+    /// Kills a replica's process, if it runs, and keeps it down for `ms` milliseconds.
+    pub fn take_down(&mut self, at: usize, ms: u64) {
+        if self.machines[at].host.runs() {
+            self.kill(at);
+        }
+        self.machines[at].down_until_ms = self.elapsed_ms.saturating_add(ms);
+    }
+
+    /// Sends a replica's process `SIGTERM`.
+    pub fn terminate(&mut self, at: usize) {
+        let Machine { host, node, died, .. } = &self.machines[at];
+        let (node, died) = (node.clone(), died.clone());
+        host.spawn(async move {
+            let Some(node) = node.lock().take() else { return };
+            node.stop().await;
+            died.lock().get_or_insert_with(|| STOPPED.to_owned());
+        });
+    }
+
+    /// Starts the processes that are due, and returns the events. A process may fail only for a fault of its disk.
+    pub fn supervise(&mut self) -> Result<Vec<String>, String> {
+        let mut events = Vec::new();
+        for at in 0..self.machines.len() {
+            let machine = &self.machines[at];
+            if machine.run_state != RunState::Enabled || machine.host.runs() || self.elapsed_ms < machine.down_until_ms
+            {
+                continue;
+            }
+
+            let failure = machine.died.lock().take().filter(|why| why != STOPPED);
+            if let Some(why) = failure {
+                if self.elapsed_ms > machine.excused_until_ms {
+                    return Err(format!("no exit: {} has failed although its disk has not: {why}", name(at)));
+                }
+                events.push(format!("{} has exited: {why}", name(at)));
+                // Data left by a failed sync counts as lost.
+                let mut rng = Rng::new(self.order.next_u64());
+                self.cut_power(at, true, &mut rng);
+            }
+            self.start(at);
+            events.push(format!("{} starts", name(at)));
+        }
+        Ok(events)
     }
 
     /// The operator stops a replica.
@@ -234,7 +298,7 @@ impl Cluster {
     /// Replaces a replica's volume with an empty one, and returns the old volume. The process must not be running.
     pub fn wipe(&mut self, at: usize) -> Volume {
         let machine = &mut self.machines[at];
-        let seed = self.seed.wrapping_mul(31) + at as u64 + 1000 * machine.lives;
+        let seed = self.plan.seed.wrapping_mul(31) + at as u64 + 1000 * machine.lives;
         let empty = Volume::new(seed, Arc::new(machine.clock.clone()));
         self.config.blobs.iter().for_each(|blobs| empty.disk.mount_empty(blobs));
         let old = self.mount(at, empty);
@@ -248,6 +312,7 @@ impl Cluster {
     /// Attaches a volume to a replica's machine, and returns the one that it had. Its process must not run.
     pub fn mount(&mut self, at: usize, volume: Volume) -> Volume {
         self.swapped.push(at);
+        self.rotten_log.take_if(|rotten| *rotten == at);
         let machine = &mut self.machines[at];
         Volume {
             id: std::mem::replace(&mut machine.id, volume.id),

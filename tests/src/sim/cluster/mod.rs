@@ -1,6 +1,7 @@
 //! The simulated topology: replica nodes with their disks, gateways, and the clients' host.
 
 mod machine;
+mod roster;
 pub mod rot;
 mod seams;
 
@@ -17,7 +18,6 @@ use holdfast_replica::group::Timings;
 use holdfast_replica::log::LogOptions;
 use holdfast_replica::node::{NodeConfig, RepairLimits, SplitStep};
 use holdfast_replica::plan::Cooldowns;
-use holdfast_wire::erasure::VOTERS_MIN;
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::heartbeat::{GroupStatus, RaftRole};
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
@@ -26,15 +26,16 @@ use holdfast_wire::seam::{Net, Seams};
 use holdfast_wire::transport::Client;
 
 pub use self::machine::{Machine, RunState, Volume};
+pub use self::roster::{ClusterAccess, Roster};
 pub use self::seams::HostClock;
 use super::coding::ERASURE_DELAY;
 use super::feed::FeedLimit;
 use super::gateway::{FaultyTier, GatewayPlan, remote_shared};
 use super::host::Host;
-use super::net::SimNet;
+use super::net::{SERVICE, SimNet};
 use super::operator::RecodeAct;
-use super::scenario::{DISK_HUNG_MS, Scenario};
-use super::setup::{MACHINES_MAX, Setup};
+use super::plan::{Kind, Plan, Setting};
+use super::setup::MACHINES_MAX;
 use super::source::{SOURCE, SourceStore};
 use super::stats::PowerCutStats;
 use crate::client::sign::Keys;
@@ -60,8 +61,10 @@ pub struct Cluster {
     /// Machines whose volume was replaced since this list was last cleared.
     pub swapped: Vec<usize>,
     pub power_cuts: PowerCutStats,
-    /// The settings drawn from the seed.
-    pub setup: Setup,
+    /// A machine whose log is unreadable until its damaged disk is replaced.
+    pub rotten_log: Option<usize>,
+    pub roster: Roster,
+    pub plan: Plan,
     /// Whether the run turns erasure coding on.
     pub erasure: bool,
     /// The addresses that gateways and clients dial.
@@ -69,21 +72,17 @@ pub struct Cluster {
     gateways: Vec<Host>,
     /// The number of gateway processes started so far.
     gateway_lives: u64,
-    /// The remote and the cache tier, if the scenario has them.
+    /// The remote and the cache tier, if the plan has a migration.
     source: Option<SourceStore>,
     pub tier: Option<Arc<FaultyTier>>,
-    /// Whether the gateways deliver events.
-    delivers: bool,
-    /// Whether the gateways work on replication.
-    replicates: bool,
     /// Whether blobs take time to be written.
     slow: bool,
     /// The clients' host.
     pub clients: Host,
-    seed: u64,
+    /// How far the true time has leapt forward in all, in milliseconds.
+    pub leapt_ms: u64,
     now: Arc<AtomicU64>,
     elapsed_ms: u64,
-    tick_ms: u64,
     order: Rng,
     config: NodeConfig,
 }
@@ -91,20 +90,51 @@ pub struct Cluster {
 /// How long deleted objects can be undeleted.
 pub const UNDELETE: Duration = Duration::from_secs(3);
 
-/// How long a node is silent before it is replaced, in the runs that wait for that.
-const REPLACE_AFTER: Duration = Duration::from_secs(2);
+/// How long the supervisor waits before it restarts a process that has exited, in milliseconds.
+const RESTART_MS: u64 = 200;
+/// The limit of the disk watchdog in the runs whose disks hang, in milliseconds.
+pub const DISK_HUNG_MS: u64 = 1200;
 
-/// Small windows make comparisons wait for repair, and park blobs. Small spot checks make a start rely on its stored queue,
-/// as that of a large node does. [`Scenario::Recode`] ends by removing one file of a stopped node, which has to notice.
-fn repair_limits(seed: u64, scenario: Scenario) -> RepairLimits {
-    let RepairLimits { window, spot_check } = RepairLimits::default();
-    let spot_check = if scenario == Scenario::Recode { spot_check } else { [0, spot_check, 16][seed as usize % 3] };
-    RepairLimits { window: [window, 4, 4, 16][seed as usize % 4], spot_check }
+fn node_template(plan: &Plan) -> NodeConfig {
+    let defaults = NodeConfig::default();
+    let fast_timings = Timings { heartbeat_ms: 100, election_min_ms: 300, election_max_ms: 600 };
+    let keeps_log = plan.has(Kind::WholeLog);
+    let replaces = plan.has(Kind::Recode) && RecodeAct::of(plan.seed) == RecodeAct::Replace;
+    let gc_every = Duration::from_millis(plan[Setting::CollectMs]);
+
+    NodeConfig {
+        blobs: plan.has(Kind::BlobDisk).then(|| BLOBS.into()),
+        peers: (0..plan[Setting::Peers] as usize).map(peer).collect(),
+        secret: ClusterSecret::new(SECRET),
+        shards: plan[Setting::Shards] as u32,
+        replicas: plan[Setting::Replicas] as u8,
+        timings: if plan.progress_script().is_some() { defaults.timings } else { fast_timings },
+        log: LogOptions { segment_bytes: 1 << 20, ..LogOptions::default() },
+        log_retain_bytes: if keeps_log { 256 << 20 } else { 2 << 20 },
+        log_retain_entries: if keeps_log { 50_000 } else { 20 },
+        rests: if adds_nodes(plan) || plan.has(Kind::Shrink) { Cooldowns::after(1) } else { defaults.rests },
+        undelete: UNDELETE,
+        gc_grace: Duration::from_secs(2),
+        upload_max: Duration::from_secs(plan[Setting::UploadMaxSeconds]),
+        gc_every,
+        orphan_search_every: 20 * gc_every,
+        repair: RepairLimits { window: plan[Setting::RepairWindow] as _, spot_check: plan[Setting::SpotCheck] },
+        scrub_every: Duration::from_secs(plan[Setting::ScrubSeconds]),
+        split_rows: plan[Setting::SplitRows],
+        changes_max: FeedLimit::of(plan).changes_max(),
+        erasure_delay: ERASURE_DELAY,
+        replace_after: Duration::from_secs(if replaces { 2 } else { plan[Setting::ReplaceSeconds] }),
+        disk_hung_after: if plan.has(Kind::Hang) {
+            Duration::from_millis(DISK_HUNG_MS)
+        } else {
+            defaults.disk_hung_after
+        },
+        ..defaults
+    }
 }
 
-/// A clock's speed, in thousandths: up to 5 % off.
-fn drawn_rate(rng: &mut Rng) -> u64 {
-    950 + rng.below(101)
+fn adds_nodes(plan: &Plan) -> bool {
+    plan.has_any(&[Kind::Grow, Kind::Turnover, Kind::Recode, Kind::Rearrange])
 }
 
 /// Returns the name of replica number `at`.
@@ -154,42 +184,12 @@ impl Cluster {
         self.machines.iter().filter_map(|machine| machine.node.lock().as_ref()?.split_step()).max()
     }
 
-    /// Starts the initial replicas and the gateways. `erasure` has no effect on a cluster with too few voters.
-    pub fn new(seed: u64, setup: Setup, scenario: Scenario, erasure: bool) -> Self {
-        let erasure = erasure && setup.nodes.min(setup.replicas.into()) >= VOTERS_MIN;
-        let replaces = scenario == Scenario::Recode && RecodeAct::of(seed) == RecodeAct::Replace;
-        let hangs = scenario.strikes().contains(&Scenario::Hang);
-        let defaults = NodeConfig::default();
-        let now = Arc::new(AtomicU64::new(0));
-        let config = NodeConfig {
-            blobs: scenario.has_blob_disks(seed).then(|| BLOBS.into()),
-            peers: (0..setup.peers).map(peer).collect(),
-            secret: ClusterSecret::new(SECRET),
-            shards: setup.shards,
-            replicas: setup.replicas,
-            timings: if scenario.checks_progress() {
-                Timings::default()
-            } else {
-                Timings { heartbeat_ms: 100, election_min_ms: 300, election_max_ms: 600 }
-            },
-            log: LogOptions { segment_bytes: 1 << 20, ..LogOptions::default() },
-            log_retain_bytes: if setup.keeps_whole_log { 256 << 20 } else { 2 << 20 },
-            log_retain_entries: if setup.keeps_whole_log { 50_000 } else { 20 },
-            rests: if scenario.awaits_moves() { Cooldowns::after(1) } else { Cooldowns::default() },
-            undelete: UNDELETE,
-            gc_grace: Duration::from_secs(2),
-            upload_max: scenario.upload_max(),
-            gc_every: scenario.collects_every(),
-            orphan_search_every: 20 * scenario.collects_every(),
-            repair: repair_limits(seed, scenario),
-            changes_max: FeedLimit::of(seed).changes_max().filter(|_| scenario == Scenario::Feed),
-            erasure_delay: if erasure { ERASURE_DELAY } else { defaults.erasure_delay },
-            replace_after: if replaces { REPLACE_AFTER } else { defaults.replace_after },
-            disk_hung_after: if hangs { Duration::from_millis(DISK_HUNG_MS) } else { defaults.disk_hung_after },
-            ..defaults
-        };
+    /// Starts the initial replicas and the gateways.
+    pub fn new(plan: &Plan) -> Self {
+        let nodes = plan[Setting::Nodes] as usize;
+        let migrates = plan.has(Kind::Migration);
         let mut cluster = Self {
-            net: SimNet::new(seed ^ 0x6e65_7477_6f72_6b00),
+            net: SimNet::new(plan.rng("network").next_u64()),
             machines: Vec::new(),
             lost: BTreeMap::new(),
             decayed: BTreeSet::new(),
@@ -197,51 +197,70 @@ impl Cluster {
             unpaired: BTreeMap::new(),
             swapped: Vec::new(),
             power_cuts: PowerCutStats::default(),
-            setup,
-            erasure,
+            rotten_log: None,
+            roster: Roster::default(),
+            plan: plan.clone(),
+            erasure: plan.has(Kind::Erasure),
             // The operator may remove all of the initial nodes.
-            seeds: (0..if scenario.has_operator() { MACHINES_MAX } else { setup.peers }).map(|at| peer(at).1).collect(),
+            seeds: (0..if adds_nodes(plan) { MACHINES_MAX } else { nodes }).map(|at| peer(at).1).collect(),
             gateways: Vec::new(),
             gateway_lives: 0,
-            source: (scenario == Scenario::Migrate).then(|| SourceStore::new(seed)),
-            tier: (scenario == Scenario::Migrate).then(|| Arc::new(FaultyTier::new(seed))),
-            delivers: scenario.has_feed() || scenario == Scenario::Sites,
-            replicates: scenario == Scenario::Sites,
+            source: migrates.then(|| SourceStore::new(plan.seed)),
+            tier: migrates.then(|| Arc::new(FaultyTier::new(plan.seed))),
             slow: false,
             clients: Host::default(),
-            seed,
-            now,
+            leapt_ms: 0,
+            now: Arc::default(),
             elapsed_ms: 0,
-            tick_ms: scenario.tick_ms(),
-            order: Rng::new(seed ^ 0x6f72_6465_7200_0000),
-            config,
+            order: plan.rng("order"),
+            config: node_template(plan),
         };
-        for _ in 0..setup.nodes {
+
+        cluster.clients.start(async {});
+        for _ in 0..nodes {
             cluster.add();
         }
-        let mut rates = Rng::new(seed ^ 0x7261_7465_7300_0000);
-        if scenario.drifts() {
-            cluster.machines.iter_mut().for_each(|machine| machine.host.drift(drawn_rate(&mut rates)));
-        }
-        for at in 0..setup.gateways {
-            let mut host = Host::default();
-            if scenario.drifts() {
-                host.drift(drawn_rate(&mut rates));
-            }
+        for at in (0..plan[Setting::Gateways] as usize).filter(|_| !plan.has(Kind::Embedded)) {
+            let host = cluster.new_host();
             cluster.gateways.push(host);
-            cluster.start_gateway(at, 0);
+            cluster.restart_gateway(at);
         }
         cluster.restart_source();
         cluster
     }
 
-    fn start_gateway(&mut self, at: usize, life: u64) {
-        let name = format!("g{}", at + 1);
-        let seams = self.seams(&name, self.clock(), life);
-        let (seeds, tier) = (self.seeds.clone(), self.tier.clone());
-        let plan =
-            GatewayPlan { name, secret: SECRET, seeds, tier, delivers: self.delivers, replicates: self.replicates };
-        self.gateways[at].start(plan.run(seams));
+    fn new_host(&mut self) -> Host {
+        let mut host = Host::default();
+        if self.plan.has(Kind::Drift) {
+            host.drift(950 + self.order.below(101));
+        }
+        host
+    }
+
+    fn gateway_plan(&self, name: String) -> GatewayPlan {
+        GatewayPlan {
+            name,
+            secret: SECRET,
+            seeds: self.seeds.clone(),
+            tier: self.tier.clone(),
+            plan: self.plan.clone(),
+        }
+    }
+
+    /// Lets the true time leap forward. The servers are either restarted or suspended meanwhile.
+    pub fn leap(&mut self, ms: u64, restarts: bool) {
+        self.leapt_ms += ms;
+        self.clients.suspend(Duration::from_millis(ms));
+        if restarts {
+            (0..self.machines.len()).for_each(|at| self.take_down(at, 50));
+            (0..self.gateways.len()).for_each(|at| self.restart_gateway(at));
+            self.restart_source();
+            return;
+        }
+
+        let nodes = self.machines.iter_mut().map(|machine| &mut machine.host);
+        let source = self.source.iter_mut().map(|source| &mut source.host);
+        nodes.chain(&mut self.gateways).chain(source).for_each(|host| host.suspend(Duration::from_millis(ms)));
     }
 
     /// Starts the process of the remote, if there is one. A running process is killed.
@@ -255,16 +274,19 @@ impl Cluster {
 
     /// Kills a gateway with its in-flight requests, and restarts it.
     pub fn restart_gateway(&mut self, at: usize) {
-        self.net.kill(&format!("g{}", at + 1), false);
-        self.gateways[at].kill();
+        let name = format!("g{}", at + 1);
+        self.net.kill(&name, false);
         self.gateway_lives += 1;
-        self.start_gateway(at, self.gateway_lives);
+
+        let seams = self.seams(&name, self.clock(), self.gateway_lives);
+        let gateway = self.gateway_plan(name);
+        self.gateways[at].start(gateway.run(None, seams));
     }
 
     /// Creates a router and an admin handle on the clients' host, for operations that S3 does not have.
     pub fn connect(&self) -> impl Future<Output = (Router, holdfast::cluster::Cluster, Seams)> + Send + use<> {
         // A router that is created after a recovery must not repeat the request IDs of the first one.
-        let (seams, seeds) = (self.seams("c1", self.clock(), 1 + self.gateway_lives), self.seeds.clone());
+        let (seams, seeds) = (self.seams("c1", self.clock(), self.elapsed_ms), self.seeds.clone());
         async move {
             let client = Client::new(seams.clone(), ClusterSecret::new(SECRET));
             let membership = Membership::start(client.clone(), None, seeds, seams.clone());
@@ -280,7 +302,16 @@ impl Cluster {
 
     /// `host:port` of every gateway.
     pub fn gateways(&self) -> Vec<String> {
-        (0..self.gateways.len()).map(|at| format!("g{}:9000", at + 1)).collect()
+        let address = |at| if self.gateways.is_empty() { SERVICE.to_owned() } else { format!("g{}:9000", at + 1) };
+        (0..self.plan[Setting::Gateways]).map(address).collect()
+    }
+
+    /// The names of the hosts that have a gateway.
+    pub fn gateway_hosts(&self) -> Vec<String> {
+        match self.gateways.len() {
+            0 => (0..self.machines.len()).map(name).collect(),
+            count => (1..=count).map(|number| format!("g{number}")).collect(),
+        }
     }
 
     /// Milliseconds since the start.
@@ -291,9 +322,10 @@ impl Cluster {
     /// Runs one tick: delivers network traffic, and steps every process in an order drawn from the seed. Failed
     /// processes exit.
     pub fn tick(&mut self) {
-        self.elapsed_ms += self.tick_ms;
-        let tick = Duration::from_millis(self.tick_ms);
-        self.now.store(self.elapsed_ms, Ordering::Relaxed);
+        let tick_ms = self.plan[Setting::TickMs];
+        let tick = Duration::from_millis(tick_ms);
+        self.elapsed_ms += tick_ms;
+        self.now.store(self.elapsed_ms + self.leapt_ms, Ordering::Relaxed);
         self.net.advance(tick.as_micros() as u64);
         let count = self.machines.len() + self.gateways.len() + 1;
         let first = self.order.below(count as u64) as usize;
@@ -317,19 +349,31 @@ impl Cluster {
             }
             let machine = &mut self.machines[at];
             if machine.host.runs() && machine.died.lock().is_some() {
-                self.kill(at);
-            } else if machine.host.runs() && !machine.host.is_paused() && !machine.disk.writes_hang() {
-                machine.host.within(|| machine.device.step());
+                self.take_down(at, RESTART_MS);
+            } else if machine.host.runs() && !machine.host.is_paused && !machine.disk.writes_hang() {
+                machine.host.within(|| machine.device.step(tick_ms));
             }
         }
     }
 
+    /// The groups of the node on machine `at`, if it runs.
+    pub fn statuses(&self, at: usize) -> Vec<GroupStatus> {
+        self.machines[at].node.lock().as_ref().map(|node| node.statuses()).unwrap_or_default()
+    }
+
+    /// The highest term of each group.
+    pub fn terms(&self) -> BTreeMap<GroupId, u64> {
+        let mut terms = BTreeMap::new();
+        for status in (0..self.machines.len()).flat_map(|at| self.statuses(at)) {
+            let term = terms.entry(status.group).or_insert(0);
+            *term = status.term.max(*term);
+        }
+        terms
+    }
+
     /// The first machine that has this role in a group.
     pub fn with_role(&self, group: GroupId, role: RaftRole) -> Option<usize> {
-        self.machines.iter().position(|machine| {
-            let statuses = machine.node.lock().as_ref().map(|node| node.statuses()).unwrap_or_default();
-            statuses.iter().any(|status| status.group == group && status.role == role)
-        })
+        (0..self.machines.len()).find(|at| self.statuses(*at).iter().any(|it| it.group == group && it.role == role))
     }
 
     pub fn leader_of(&self, group: GroupId) -> Option<usize> {

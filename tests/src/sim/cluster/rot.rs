@@ -6,7 +6,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use holdfast_replica::file::{Files, OpenMode, SimulatedFiles};
+use holdfast_replica::file::SimulatedFiles;
 
 use crate::sim::coding::file::SimBlobFile;
 use crate::sim::disk::NamedFile;
@@ -29,9 +29,7 @@ impl RottenFiles {
         let Some(former) = self.0.get(&*file.bytes) else { return false };
         let path = SimBlobFile::path(file.group, file.blob);
         if disk.bytes_of(&path).as_ref() == Some(&file.bytes) {
-            let restored = disk.open(&path, OpenMode::Write).and_then(|open| open.write_all_at(former, 0));
-            let damaged = restored.and_then(|()| disk.corrupt(&path, |bytes| bytes.clone_from(&file.bytes)));
-            damaged.expect("the file exists, and no write fails where files decay");
+            disk.mark_corrupt(&path, former.clone()).expect("the file exists");
         }
         true
     }

@@ -42,7 +42,7 @@ impl Cluster {
     pub(super) fn seams(&self, host: &str, clock: HostClock, life: u64) -> Seams {
         let salt = host.bytes().fold(life, |salt, byte| salt.wrapping_mul(257) + u64::from(byte));
         // Mix the salt, so that adjacent salts do not yield the same sequence shifted by one.
-        let [seed, salt] = [self.seed, salt].map(|number| Rng::new(number).next_u64());
+        let [seed, salt] = [self.plan.seed, salt].map(|number| Rng::new(number).next_u64());
         let random = SeededRandom::new(seed ^ salt.rotate_left(32));
         Seams {
             net: self.net.host(host),

@@ -1,4 +1,4 @@
-//! Erasure coding in the simulation: which runs use it, how it is turned on, and the checks that go with it.
+//! Erasure coding in the simulation: how it is turned on, and the checks that go with it.
 //!
 //! The checks share no code with the product. `arithmetic` spells out the formula and `file` the format.
 //! `contents` compares every new file with the upload, and `rules` has the invariants about seats and majorities,
@@ -23,17 +23,9 @@ use super::retry::persist;
 pub(super) const BLOCK: usize = 64 << 10;
 /// The age at which blobs are coded.
 pub(super) const ERASURE_DELAY: Duration = Duration::from_millis(300);
-/// Seeds without and with erasure coding alternate in runs of this length. Scenarios choose their variants by small
-/// remainders of the seed, so both halves have every variant.
-const SEED_RUN: u64 = 20;
 /// The switch is refused while a shard has fewer than three voters, which may be for the rest of the run.
 const ATTEMPTS: u64 = 20;
 const REFUSED_DELAY: Duration = Duration::from_millis(500);
-
-/// Whether a seed uses erasure coding where the cluster allows it: 20 to 39, 60 to 79, and so on.
-pub fn is_coded_seed(seed: u64) -> bool {
-    seed / SEED_RUN % 2 == 1
-}
 
 /// The ID of the operator's request with this number.
 pub(super) fn request_id(number: u64) -> RequestId {

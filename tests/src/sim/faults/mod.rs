@@ -1,284 +1,276 @@
-//! Fault injection, drawn from the seed. The faults never justify losing an acknowledged write: any set of machines may
-//! lose power, but only one replica at a time loses its disk, and only while the others are healthy. With erasure
-//! coding, a blob rots on one machine only, and no scenario has both rot and lost disks.
+//! Injects the faults of a plan in bursts. Each fault has its own end, and between bursts the cluster gets time to
+//! acknowledge a write. No fault justifies losing one: damage stays within the budget of [`ClusterAccess`].
 
-mod cleanup;
 mod clocks;
-mod disks;
-mod hang;
-mod power;
-mod split;
-mod stall;
-mod strike;
-
-use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+mod decay;
+mod devices;
+mod links;
+mod processes;
+mod volumes;
 
 use holdfast_wire::heartbeat::RaftRole;
-use holdfast_wire::id::GroupId;
 
-pub(super) use self::cleanup::segments;
-pub(super) use self::strike::drain;
-use super::cluster::{Cluster, RunState, name};
-use super::scenario::Scenario;
+pub(super) use self::volumes::segments;
+use super::cluster::{Cluster, ClusterAccess, RunState};
+use super::meetings::Meetings;
+use super::plan::{Kind, Plan, Setting};
 use crate::rng::Rng;
 
-/// The final node count of a growing cluster.
-pub const GROWN: usize = 5;
-
-/// A node checks its blob store every two seconds, and ends if a sync has failed.
-const FAILED_SYNC_NOTICED_MS: u64 = 2500;
+/// How long a burst waits for an acknowledged write, which a job of the operator may prevent, in milliseconds.
+const PATIENCE_MS: u64 = 3000;
+/// The interval at which a fault that lasts counts as an event, in milliseconds.
+const RECORD_INTERVAL_MS: u64 = 500;
 
 /// A line for the trace.
 pub type Event = String;
 
-/// Injects the faults.
-pub struct Adversary {
-    scenario: Scenario,
-    rng: Rng,
-    next_ms: u64,
-    /// Replicas that are down, and when they come back.
-    down: Vec<(usize, u64)>,
-    heal_ms: Option<u64>,
-    /// When all faults ended.
-    relented_ms: Option<u64>,
-    /// Replicas that lost everything.
-    pub wiped: Vec<usize>,
-    /// The replica whose log was corrupted, if any.
-    pub rotten: Option<usize>,
-    /// The blobs with corrupted copies, and the machines that hold those copies.
-    spoilt: BTreeMap<PathBuf, BTreeSet<usize>>,
-    /// The node that is being drained.
-    drained: Option<usize>,
-    /// The highest term of each group, and the time of the power cut that a new term has triggered.
-    terms: BTreeMap<GroupId, u64>,
-    cut_ms: Option<u64>,
-    planned_cut: Option<power::PlannedCut>,
-    /// When the next split may be ordered.
-    split_ms: u64,
-    split_fault: Option<split::SplitFault>,
-    /// The number of splits that were under way at the last look.
-    splits_seen: usize,
-    disk_fault: Option<disks::DiskFault>,
-    cleanup: Option<cleanup::Cleanup>,
-    /// No new fault begins while this is set.
-    pub holds_off: bool,
-    /// The number of injected faults of each kind.
-    pub installed: u64,
+type Condition = Box<dyn FnMut(&Cluster) -> bool>;
+type NextStep = Box<dyn FnOnce(&mut Cluster, &mut Rng) -> Option<Fault>>;
+
+/// One step of a fault, which has begun.
+struct Fault {
+    event: Event,
+    lasts_ms: u64,
+    /// Ends the step before its time.
+    is_due: Option<Condition>,
+    next: Option<NextStep>,
 }
 
-impl Adversary {
-    pub fn new(scenario: Scenario, seed: u64) -> Self {
-        let rng = Rng::new(seed ^ 0x6661_756c_7473_0000);
-        Self {
-            scenario,
-            rng,
-            next_ms: 0,
-            down: Vec::new(),
-            heal_ms: None,
-            relented_ms: None,
-            wiped: Vec::new(),
-            rotten: None,
-            spoilt: BTreeMap::new(),
-            drained: None,
-            terms: BTreeMap::new(),
-            cut_ms: None,
-            planned_cut: None,
-            split_ms: 0,
-            split_fault: None,
-            splits_seen: 0,
-            disk_fault: None,
-            cleanup: None,
-            holds_off: false,
-            installed: 0,
+impl Fault {
+    fn new(event: Event, lasts_ms: u64) -> Self {
+        Self { event, lasts_ms, is_due: None, next: None }
+    }
+
+    fn or_until(self, is_due: impl FnMut(&Cluster) -> bool + 'static) -> Self {
+        Self { is_due: Some(Box::new(is_due)), ..self }
+    }
+
+    fn then(self, next: impl FnOnce(&mut Cluster, &mut Rng) -> Option<Self> + 'static) -> Self {
+        Self { next: Some(Box::new(next)), ..self }
+    }
+
+    fn undone_by(self, undo: impl FnOnce(&mut Cluster) + 'static) -> Self {
+        self.then(|cluster, _| {
+            undo(cluster);
+            None
+        })
+    }
+}
+
+/// What a fault has to work with.
+struct Strike<'a, 'b> {
+    site: &'a mut ClusterAccess<'b>,
+    rng: &'a mut Rng,
+    /// A machine that runs. Half of the time it leads a group.
+    at: usize,
+    outage_ms: u64,
+}
+
+impl Strike<'_, '_> {
+    /// Injects a fault of this kind; `None` if that is not possible now.
+    fn inject(&mut self, kind: Kind) -> Option<Fault> {
+        match kind {
+            Kind::Kill => self.kill(),
+            Kind::Stop => self.stop(),
+            Kind::Power => self.cut_power_in_a_write(),
+            Kind::Crash => self.cut_power_at_an_operation(),
+            Kind::LeaderPower => self.cut_power_of_a_leader(),
+            Kind::Election => self.cut_power_in_an_election(),
+            Kind::SplitCut => self.cut_power_in_a_split(),
+            Kind::GatewayKill => self.kill_gateway(),
+            Kind::Pause => self.pause(),
+            Kind::Transfer => self.transfer(),
+            Kind::Partition => self.partition(),
+            Kind::Weather => self.weather(),
+            Kind::Link => self.disturb_outside(),
+            Kind::Full => self.fill_disks(),
+            Kind::SyncError | Kind::Descriptors => self.fail_calls(kind),
+            Kind::Stall => self.stall_disks(),
+            Kind::Hang => self.hang_disk(),
+            Kind::BlobHang => self.hang_a_sync(),
+            Kind::Rot | Kind::Latent | Kind::Decay => self.damage_a_blob(kind),
+            Kind::LogRot => self.rot_log(),
+            Kind::Cleanup => self.clean_up(),
+            Kind::Wipe => self.wipe(),
+            Kind::WrongDisk => self.exchange_disks(),
+            Kind::Skew => self.skew(),
+            Kind::Absence => self.absence(),
+            Kind::Leap => self.leap(),
+            other => unreachable!("{other} is not a fault"),
         }
     }
 
-    /// Runs the action that is due, and returns its event.
-    pub fn act(&mut self, cluster: &mut Cluster) -> Option<Event> {
-        let now = cluster.now_ms();
-        if self.next_ms == 0 {
-            (self.next_ms, self.split_ms) = (now + 300, now + 200);
+    /// The target and any number of the running machines after it.
+    fn several(&mut self) -> Vec<usize> {
+        let mut machines = running(self.site.cluster);
+        let first = machines.iter().position(|at| *at == self.at).expect("the target runs");
+        machines.rotate_left(first);
+        machines.truncate(1 + self.rng.below(machines.len() as u64) as usize);
+        machines
+    }
+}
+
+fn running(cluster: &Cluster) -> Vec<usize> {
+    let runs = |at: &usize| cluster.machines[*at].run_state == RunState::Enabled && cluster.machines[*at].host.runs();
+    (0..cluster.machines.len()).filter(runs).collect()
+}
+
+fn leaders(cluster: &Cluster) -> Vec<usize> {
+    let leads = |at: &usize| cluster.statuses(*at).iter().any(|status| status.role == RaftRole::Leader);
+    (0..cluster.machines.len()).filter(leads).collect()
+}
+
+pub struct Adversary {
+    /// Whether new faults begin.
+    pub is_on: bool,
+    /// The number of faults in the bursts before which a write was acknowledged.
+    pub installed: u64,
+    plan: Plan,
+    rng: Rng,
+    meetings: Meetings,
+    /// The faults that have not been tried in this round.
+    deck: Vec<Kind>,
+    /// The faults that last, each with the end of its current step.
+    active: Vec<(Kind, u64, Fault)>,
+    next_ms: u64,
+    recorded_ms: u64,
+    burst_left: u64,
+    is_counted: bool,
+    /// Whether the next burst waits for the end of all faults.
+    awaits_calm: bool,
+    /// The time and the progress at the last event.
+    disturbed: (u64, u64),
+    was_splitting: bool,
+}
+
+impl Adversary {
+    pub(super) fn new(plan: &Plan, meetings: Meetings) -> Self {
+        Self {
+            is_on: false,
+            installed: 0,
+            plan: plan.clone(),
+            rng: plan.rng("faults"),
+            meetings,
+            deck: Vec::new(),
+            active: Vec::new(),
+            next_ms: 0,
+            recorded_ms: 0,
+            burst_left: 0,
+            is_counted: false,
+            awaits_calm: false,
+            disturbed: (0, 0),
+            was_splitting: false,
         }
-        if let Some(event) = self.continue_disk_fault(cluster, now).or_else(|| self.end_cleanup(cluster, now)) {
-            return Some(event);
-        }
-        if let Some(event) = self.cut_power_if_due(cluster, now) {
-            return Some(event);
-        }
-        if let Some(at) = self.down.iter().position(|(_, back)| *back <= now) {
-            let (machine, _) = self.down.remove(at);
-            cluster.machines[machine].disk.heal();
-            // The operator may have stopped, destroyed or started it meanwhile.
-            if cluster.machines[machine].run_state != RunState::Enabled || cluster.machines[machine].host.runs() {
-                return None;
-            }
-            cluster.start(machine);
-            return Some(format!("{} starts", name(machine)));
-        }
-        // Restart a process that has exited, as a supervisor would.
-        for at in 0..cluster.machines.len() {
-            if !cluster.machines[at].host.runs() && !self.is_down(cluster, at) {
-                let why = cluster.machines[at].died.lock().clone().unwrap_or_default();
-                if self.rotten == Some(at) && why.starts_with("not started") && self.wiped.is_empty() {
-                    // The node reports corruption, so the operator gives it an empty disk.
-                    cluster.wipe(at);
-                    self.wiped.push(at);
-                    self.down.push((at, now + 200));
-                    return Some(format!("{} is replaced: {why}", name(at)));
-                }
-                // Data left by a failed sync counts as lost.
-                cluster.cut_power(at, true, &mut self.rng);
-                self.down.push((at, now + 200));
-                return Some(format!("{} has exited: {why}", name(at)));
-            }
-        }
-        if self.heal_ms.is_some_and(|at| at <= now) {
-            self.heal_ms = None;
-            cluster.net.heal();
-            for machine in &mut cluster.machines {
-                machine.disk.set_capacity(1 << 40);
-                machine.host.resume();
-                machine.device.hangs = false;
-                hang::thaw(machine);
-            }
-            return Some("links, clocks and disks heal".to_owned());
-        }
-        if self.scenario == Scenario::Election
-            && let Some(event) = self.watch_elections(cluster, now)
-        {
-            return Some(event);
-        }
-        if self.scenario == Scenario::Surge
-            && let Some(event) = self.watch_splits(cluster)
-        {
-            return Some(event);
-        }
-        if self.scenario.splits()
-            && let Some(event) = self.trigger_split_fault(cluster, now).or_else(|| self.order_split(cluster, now))
-        {
-            return Some(event);
-        }
-        if now < self.next_ms || self.holds_off || (!self.is_idle() && !self.scenario.overlaps()) {
-            return None;
-        }
-        self.next_ms = now + 400 + self.rng.below(1500);
-        let scenario = match self.scenario {
-            // Set up the scenario's background condition before the other faults.
-            Scenario::Grow if cluster.machines.len() < GROWN => Scenario::Grow,
-            Scenario::Absence if self.installed == 0 => Scenario::Absence,
-            Scenario::Disks if self.installed == 0 => Scenario::Disks,
-            Scenario::Cleanup if self.installed == 0 => Scenario::Cleanup,
-            Scenario::Stall if self.installed == 0 => Scenario::Stall,
-            Scenario::Wipe if self.wiped.is_empty() => Scenario::Wipe,
-            of => *self.rng.pick(&of.strikes()),
-        };
-        let event = self.strike(scenario, cluster, now)?;
-        self.installed += 1;
-        Some(event)
     }
 
     /// Whether no fault is active.
     pub fn is_idle(&self) -> bool {
-        self.heal_ms.is_none()
-            && self.down.is_empty()
-            && self.disk_fault.is_none()
-            && self.cleanup.is_none()
-            && self.planned_cut.is_none()
+        self.active.is_empty()
     }
 
-    /// Whether a node with a corrupt log is down or starting. It will report the corruption and need an empty disk.
-    pub fn owes_a_disk(&self, cluster: &Cluster) -> bool {
-        self.wiped.is_empty() && self.rotten.is_some_and(|at| cluster.machines[at].node.lock().is_none())
+    /// Takes the steps that are due, and returns their events. `progress` grows with each acknowledged write.
+    pub fn act(&mut self, site: &mut ClusterAccess<'_>, progress: u64) -> Vec<Event> {
+        let mut events = self.continue_faults(site.cluster);
+        let now = site.cluster.now_ms();
+        if self.is_on && !site.needs_calm() {
+            events.extend(self.next_kind(site, progress).and_then(|kind| self.strike(kind, site)));
+        }
+
+        if !events.is_empty() {
+            self.disturbed = (now, progress);
+        } else if self.is_idle() && now > self.disturbed.0 + clocks::CORRECTED_AFTER_MS {
+            events.extend(clocks::correct(site.cluster));
+        }
+        events
     }
 
-    /// Whether a node is still in an outage that outlasts the upload timeout, or in a fault of its disks. The run waits
-    /// for its return.
-    pub fn awaits_a_return(&self) -> bool {
-        self.scenario == Scenario::Absence && !self.down.is_empty()
-            || self.disk_fault.is_some()
-            || self.cleanup.is_some()
-    }
+    fn continue_faults(&mut self, cluster: &mut Cluster) -> Vec<Event> {
+        let now = cluster.now_ms();
+        if now >= self.recorded_ms + RECORD_INTERVAL_MS {
+            self.recorded_ms = now;
+            self.active.iter().for_each(|(kind, ..)| self.meetings.record(*kind));
+        }
 
-    /// Restarts a node that detected a failed sync only after all faults had ended.
-    pub fn restart_late(&mut self, cluster: &mut Cluster) -> Option<Event> {
-        self.relented_ms.filter(|ended| cluster.now_ms() < ended + FAILED_SYNC_NOTICED_MS)?;
-        let failed_sync = |why: &String| why.contains("a sync of the blob store has failed");
-        let ended = |at: &usize| {
-            let machine = &cluster.machines[*at];
-            !machine.host.runs()
-                && machine.run_state == RunState::Enabled
-                && machine.died.lock().as_ref().is_some_and(failed_sync)
-        };
-        let at = (0..cluster.machines.len()).find(ended)?;
-        cluster.cut_power(at, true, &mut self.rng);
-        cluster.start(at);
-        Some(format!("{} has exited after a failed sync, and restarts", name(at)))
-    }
-
-    /// Clears all injected faults.
-    pub fn clear_faults(&mut self, cluster: &mut Cluster) {
-        self.relented_ms = Some(cluster.now_ms());
-        cluster.unthrottle();
-        cluster.net.heal();
-        for at in 0..cluster.machines.len() {
-            let machine = &mut cluster.machines[at];
-            machine.disk.heal();
-            machine.disk.set_capacity(1 << 40);
-            machine.host.resume();
-            hang::thaw(machine);
-            // Without a fault to heal, a sync that hangs is the operator's.
-            machine.device.hangs &= self.heal_ms.is_none();
-            if !machine.host.runs() && machine.run_state == RunState::Enabled {
-                cluster.start(at);
+        let mut events = Vec::new();
+        for (kind, end_ms, mut fault) in std::mem::take(&mut self.active) {
+            if now < end_ms && !fault.is_due.as_mut().is_some_and(|is_due| is_due(cluster)) {
+                self.active.push((kind, end_ms, fault));
+            } else if let Some(next) = fault.next {
+                let step = next(cluster, &mut self.rng);
+                events.push(step.map_or_else(|| format!("{kind} ends"), |step| self.keep(kind, step, now)));
             }
         }
-        self.down.clear();
-        self.planned_cut = None;
-        self.heal_ms = None;
-        if let Some(node) = self.drained.take() {
-            drain(cluster, node, false);
-        }
+        events
     }
 
-    /// Cuts the power a few milliseconds after a term has risen: votes have just been given, and perhaps not yet
-    /// stored.
-    fn watch_elections(&mut self, cluster: &mut Cluster, now: u64) -> Option<Event> {
-        for machine in &cluster.machines {
-            let node = machine.node.lock();
-            for status in node.iter().flat_map(|node| node.statuses()) {
-                let term = self.terms.entry(status.group).or_insert(status.term);
-                if status.term > *term {
-                    *term = status.term;
-                    self.cut_ms.get_or_insert(now + self.rng.below(6));
-                }
+    fn keep(&mut self, kind: Kind, mut fault: Fault, now: u64) -> Event {
+        let event = format!("{kind}: {}", std::mem::take(&mut fault.event));
+        self.meetings.record(kind);
+        self.active.push((kind, now + fault.lasts_ms, fault));
+        event
+    }
+
+    /// Draws the fault that is due.
+    fn next_kind(&mut self, site: &ClusterAccess<'_>, progress: u64) -> Option<Kind> {
+        // A split is too short to be met by chance.
+        if self.plan.has(Kind::SplitCut) {
+            let was_splitting = std::mem::replace(&mut self.was_splitting, site.cluster.split_step().is_some());
+            if self.was_splitting && !was_splitting && self.rng.percent(60) {
+                return Some(Kind::SplitCut);
             }
         }
-        if self.cut_ms.is_none_or(|at| now < at) {
+
+        let now = site.cluster.now_ms();
+        if now < self.next_ms || self.burst_left == 0 && !self.begin_burst(site, progress) {
             return None;
         }
-        self.cut_ms = None;
-        let running = cluster.machines.iter().enumerate().filter(|(_, machine)| machine.host.runs());
-        let running: Vec<usize> = running.map(|(at, _)| at).collect();
-        let count = 1 + self.rng.below(running.len().max(1) as u64) as usize;
-        let first = self.rng.below(running.len().max(1) as u64) as usize;
-        let mut names = Vec::new();
-        for at in running.iter().cycle().skip(first).take(count.min(running.len())) {
-            cluster.cut_power(*at, false, &mut self.rng);
-            self.down.push((*at, now + 10 + self.rng.below(500)));
-            names.push(name(*at));
+        if self.deck.is_empty() {
+            self.deck = self.plan.kinds(|kind| kind.is_fault() && kind != Kind::SplitCut);
+            self.deck.sort_by_cached_key(|_| self.rng.next_u64());
         }
-        self.installed += 1;
-        Some(format!("{} loses power during an election", names.join(" ")))
-    }
-}
 
-/// Picks a machine that leads a group, if any does.
-fn leader(cluster: &Cluster, rng: &mut Rng) -> Option<usize> {
-    let leads = |at: &usize| {
-        let node = cluster.machines[*at].node.lock();
-        node.iter().flat_map(|node| node.statuses()).any(|status| status.role == RaftRole::Leader)
-    };
-    let leading: Vec<usize> = (0..cluster.machines.len()).filter(leads).collect();
-    (!leading.is_empty()).then(|| *rng.pick(&leading))
+        let is_exclusive = matches!(self.deck.last()?, Kind::Cleanup | Kind::WrongDisk);
+        if is_exclusive && !site.calm {
+            self.burst_left = 0;
+            self.awaits_calm = true;
+            return None;
+        }
+        self.deck.pop()
+    }
+
+    fn begin_burst(&mut self, site: &ClusterAccess<'_>, progress: u64) -> bool {
+        let has_progress = progress > self.disturbed.1;
+        let is_patient = site.cluster.now_ms() < self.disturbed.0 + PATIENCE_MS;
+        if self.awaits_calm && !site.calm || !has_progress && is_patient {
+            return false;
+        }
+
+        self.is_counted = has_progress;
+        self.burst_left = 1 + self.rng.below(self.plan[Setting::Burst]);
+        self.awaits_calm = self.plan[Setting::Burst] == 1 || self.rng.percent(25);
+        true
+    }
+
+    fn strike(&mut self, kind: Kind, site: &mut ClusterAccess<'_>) -> Option<Event> {
+        let now = site.cluster.now_ms();
+        let leading = leaders(site.cluster);
+        let targets = if !leading.is_empty() && self.rng.percent(50) { leading } else { running(site.cluster) };
+        if targets.is_empty() {
+            // The kind keeps its turn.
+            self.deck.push(kind);
+            return None;
+        }
+
+        let at = *self.rng.pick(&targets);
+        let outage_ms = 50 + self.rng.below(self.plan[Setting::OutageMs]);
+        let fault = Strike { site, rng: &mut self.rng, at, outage_ms }.inject(kind)?;
+
+        self.installed += u64::from(self.is_counted);
+        self.burst_left = self.burst_left.saturating_sub(1);
+        let rest_ms = self.plan[Setting::RestMs];
+        let gap_ms = self.plan[Setting::OutageMs] / 8;
+        self.next_ms =
+            now + if self.burst_left > 0 { self.rng.below(gap_ms) } else { rest_ms / 4 + self.rng.below(rest_ms) };
+        Some(self.keep(kind, fault, now))
+    }
 }

@@ -1,4 +1,4 @@
-//! The clients of [`Scenario::Feed`](super::scenario::Scenario::Feed). [`writer`]s change a bucket and its notification
+//! The clients of [`Kind::Feed`]. [`writer`]s change a bucket and its notification
 //! rules, the gateways deliver its events to the [`webhook`], and [`puller`]s follow its feed. At the end, [`check`]
 //! compares what was received with what was written.
 
@@ -30,6 +30,8 @@ use self::webhook::{WEBHOOK_ADDRESS, Webhook};
 use self::writer::{TAKEN, Writer};
 use super::archive::create_bucket;
 use super::cluster::keys;
+use super::meetings::Meetings;
+use super::plan::{self, Kind};
 use super::retry::{call, persist};
 use crate::client::raw::{Call, Raw};
 use crate::client::xml;
@@ -61,9 +63,9 @@ pub enum FeedLimit {
 }
 
 impl FeedLimit {
-    /// Consecutive seeds take turns.
-    pub fn of(seed: u64) -> Self {
-        [Self::Strict, Self::Ample, Self::Overflows, Self::Ample][(seed % 4) as usize]
+    pub fn of(plan: &plan::Plan) -> Self {
+        let limits = [(Kind::FeedOverflow, Self::Overflows), (Kind::FeedStrict, Self::Strict)];
+        limits.into_iter().find(|(kind, _)| plan.has(*kind)).map_or(Self::Ample, |(_, limit)| limit)
     }
 
     /// The nodes' `changes-max`. The small ones hold a few seconds of changes.
@@ -76,7 +78,7 @@ impl FeedLimit {
     }
 }
 
-/// The phases of the scenario, in order.
+/// The phases of the run, in order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Phase {
     /// The target and the buckets are set up.
@@ -121,14 +123,16 @@ pub struct FeedOperator {
     pub router: Router,
     /// The standard workload, which runs beside the feed's own clients.
     pub plan: Plan,
+    /// Whether its buckets get a feed too, which those on a remote cannot.
+    pub keeps_workload: bool,
     pub limit: FeedLimit,
     pub log: Arc<Mutex<FeedLog>>,
 }
 
 impl FeedOperator {
     /// `net` is the network of the webhook's host. The result is left in the log.
-    pub async fn run(self, net: Arc<dyn Net>) {
-        let webhook = Webhook::new(self.log.clone(), self.limit, self.rng(0));
+    pub async fn run(self, net: Arc<dyn Net>, meetings: Meetings) {
+        let webhook = Webhook::new(self.log.clone(), self.limit, self.rng(0), meetings);
         let operate = async {
             let result = self.operate().await;
             self.log.lock().result.get_or_insert(result);
@@ -175,8 +179,8 @@ impl FeedOperator {
             persist(|| self.router.change_bucket(bucket.name.clone(), enable.clone())).await;
         }
         // With the standard workload, every kind of write makes changes, which the replicas must agree on.
-        let names: Vec<String> =
-            [BUCKET.to_owned(), self.plan.bucket.clone()].into_iter().chain(self.plan.versions.clone()).collect();
+        let workload = [self.plan.bucket.clone()].into_iter().chain(self.plan.versions.clone());
+        let names: Vec<String> = workload.filter(|_| self.keeps_workload).chain([BUCKET.to_owned()]).collect();
         for name in names {
             let keep = BucketChange::Feed(FeedChange::Keep(Some(KEEP_MS)));
             persist(|| self.router.change_bucket(name.parse().expect("a bucket's name"), keep.clone())).await;

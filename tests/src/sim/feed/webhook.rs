@@ -20,6 +20,8 @@ use tokio::time::{Instant, sleep};
 use super::check::Event;
 use super::{FeedLimit, FeedLog, Phase, records};
 use crate::rng::Rng;
+use crate::sim::meetings::Meetings;
+use crate::sim::plan::Kind;
 
 /// The name of its host.
 pub const WEBHOOK: &str = "w1";
@@ -33,6 +35,7 @@ const REFUSALS: u32 = 7;
 pub struct Webhook {
     log: Arc<Mutex<FeedLog>>,
     limit: FeedLimit,
+    meetings: Meetings,
     behaviour: Mutex<Behaviour>,
 }
 
@@ -61,9 +64,9 @@ enum Reaction {
 }
 
 impl Webhook {
-    pub fn new(log: Arc<Mutex<FeedLog>>, limit: FeedLimit, rng: Rng) -> Arc<Self> {
+    pub fn new(log: Arc<Mutex<FeedLog>>, limit: FeedLimit, rng: Rng, meetings: Meetings) -> Arc<Self> {
         let behaviour = Behaviour { rng, health: Health::Down, until: Instant::now(), refusals: BTreeMap::new() };
-        Arc::new(Self { log, limit, behaviour: Mutex::new(behaviour) })
+        Arc::new(Self { log, limit, meetings, behaviour: Mutex::new(behaviour) })
     }
 
     pub async fn serve(self: Arc<Self>, net: Arc<dyn Net>) {
@@ -93,6 +96,7 @@ impl Webhook {
                 return Ok(response);
             }
         }
+        self.meetings.record(Kind::Feed);
         let mut log = self.log.lock();
         log.arrivals.extend(events);
         log.gaps += gaps;

@@ -4,10 +4,9 @@
 //! Each job is a task on the clients' host. What it does to machines it hands to the simulation, which does it between
 //! two ticks.
 
-mod decay;
 mod nodes;
 mod recode;
-mod shards;
+mod upkeep;
 mod uploads;
 mod volumes;
 mod windows;
@@ -17,96 +16,25 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::BoxFuture;
-use futures::{FutureExt, StreamExt};
 use holdfast::cluster::Cluster as Admin;
-use holdfast_wire::id::NodeId;
+use holdfast_replica::file::SimulatedFiles;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
-use tokio::time::sleep;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
 
 pub(super) use self::recode::RecodeAct;
+pub(super) use self::upkeep::Backup;
+use self::upkeep::BackupLocation;
 use super::archive::Archive;
-use super::cluster::{Cluster, RunState};
-use super::custody::{CopyRequirement, Custody};
+use super::cluster::{Cluster, ClusterAccess};
 use super::faults::Event;
-use super::run::Options;
-use super::scenario::Scenario;
+use super::meetings::Meetings;
+use super::plan::{Kind, Plan, Setting};
 use crate::rng::Rng;
 
 /// The polling interval of a waiting command.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-
-/// A task of the operator.
-#[derive(Clone, Copy, Debug)]
-enum Job {
-    /// Add up to three nodes.
-    Grow,
-    /// Drain or remove up to three nodes at once.
-    Shrink,
-    /// Add as many nodes as there are, and decommission the old ones.
-    Turnover,
-    /// Drain a node, and cancel the drain.
-    Reconsider,
-    Split,
-    Backup,
-    /// Start a node with an empty volume.
-    SwapVolume,
-    /// Turn erasure coding off and on again.
-    ToggleErasure,
-}
-
-/// The first job of a scenario, and those that later ones are drawn from.
-fn jobs(scenario: Scenario) -> (Job, &'static [Job]) {
-    use Job::{Backup, Grow, Reconsider, Shrink, Split, SwapVolume, ToggleErasure, Turnover};
-    match scenario {
-        Scenario::Turnover => (Turnover, &[Split]),
-        Scenario::Volumes => (SwapVolume, &[SwapVolume, SwapVolume, Grow, Split, Shrink]),
-        Scenario::Decay => (Shrink, &[Grow, Shrink, Shrink, Reconsider, Split, Backup, ToggleErasure]),
-        Scenario::Surge => (Shrink, &[Grow, Shrink, Reconsider]),
-        Scenario::Absence => (Split, &[Split]),
-        _ => (Grow, &[Grow, Shrink, Shrink, Shrink, Reconsider, Reconsider, Split, Split, Backup, SwapVolume]),
-    }
-}
-
-/// The state that a job may read and change between two ticks.
-struct ClusterAccess<'a> {
-    cluster: &'a mut Cluster,
-    custody: &'a Custody,
-    roster: &'a mut Roster,
-    /// Whether no fault is active.
-    calm: bool,
-}
-
-/// The state that jobs use to coordinate.
-#[derive(Default)]
-struct Roster {
-    /// Machines that a job has claimed. No other job touches them.
-    claimed: BTreeSet<usize>,
-    /// Whether a node runs without its volume, and has not been replaced.
-    swapping: bool,
-    /// Whether no random fault may begin: an empty node could not tell that a cluster exists if the members fell
-    /// silent, or a job is aiming faults of its own.
-    needs_calm: bool,
-}
-
-impl ClusterAccess<'_> {
-    /// Returns the nodes that have joined and that no job has claimed.
-    fn staying(&self) -> Vec<(usize, NodeId)> {
-        let free = self.cluster.enabled_machines().filter(|at| !self.roster.claimed.contains(at));
-        free.filter_map(|at| Some((at, self.cluster.machines[at].id?))).collect()
-    }
-
-    /// Machines that are not retired.
-    fn size(&self) -> usize {
-        self.cluster.machines.iter().filter(|machine| machine.run_state != RunState::Retired).count()
-    }
-
-    /// Whether a disk is missing that groups may still count on.
-    fn lacks_a_disk(&self) -> bool {
-        self.roster.swapping || self.custody.voter_sets().flatten().any(|voter| self.cluster.lost.contains_key(voter))
-    }
-}
 
 type Action = Box<dyn FnOnce(&mut ClusterAccess<'_>) + Send>;
 
@@ -118,6 +46,11 @@ struct Shared {
     /// The reason why each subject is waiting, for the report of a stalled run.
     waits: BTreeMap<String, String>,
     violation: Option<String>,
+    /// The backups that are under way or have succeeded.
+    backups_begun: u64,
+    backups: Vec<Backup>,
+    /// Whether no further job begins.
+    is_ending: bool,
     done: bool,
 }
 
@@ -126,8 +59,11 @@ struct Shared {
 struct JobContext {
     admin: Admin,
     archive: Archive,
-    /// Whether the run uses erasure coding.
-    erasure: bool,
+    location: BackupLocation,
+    plan: Plan,
+    meetings: Meetings,
+    /// The job for which the events count.
+    job: Option<Kind>,
     shared: Arc<Mutex<Shared>>,
 }
 
@@ -143,11 +79,13 @@ impl JobContext {
     }
 
     fn note(&self, event: Event) {
+        self.job.into_iter().for_each(|job| self.meetings.record(job));
         self.shared.lock().events.push(format!("operator: {event}"));
     }
 
     /// Records what `subject` waits for, and sleeps until the next poll.
     async fn wait(&self, subject: &str, reason: impl ToString) {
+        self.job.into_iter().for_each(|job| self.meetings.record(job));
         self.shared.lock().waits.insert(subject.to_owned(), reason.to_string());
         sleep(POLL_INTERVAL).await;
     }
@@ -158,66 +96,67 @@ impl JobContext {
         self.note(format!("{subject}: {outcome}"));
     }
 
-    fn begin(&self, job: Job, mut rng: Rng) -> BoxFuture<'_, ()> {
-        let outcome = async move {
-            match job {
-                Job::Grow => self.grow(1 + rng.below(3) as usize).await,
-                Job::Shrink => self.shrink(1 + rng.below(3) as usize, rng).await,
-                Job::Turnover => self.turn_over(rng).await,
-                Job::Reconsider => self.reconsider(rng).await,
-                Job::Split => self.split(rng).await,
-                Job::ToggleErasure => return self.toggle_erasure(rng).await,
-                Job::Backup => return self.back_up().await,
-                Job::SwapVolume => return self.swap_volume(rng).await,
-            }
-            Ok(())
-        };
-        outcome.map(|outcome| self.shared.lock().report(outcome)).boxed()
+    fn is_ending(&self) -> bool {
+        self.shared.lock().is_ending
     }
 
-    /// Runs the scenario's jobs, then waits for all replica moves to finish.
-    async fn work(self, options: Options, span: Duration) {
-        if options.scenario == Scenario::Recode {
-            let outcome = self.recode(options.seed).await;
-            self.shared.lock().report(outcome);
-        } else if options.scenario == Scenario::Zones {
-            let outcome = self.rearrange(options.seed).await;
-            self.shared.lock().report(outcome);
-        } else if options.scenario == Scenario::Decay {
-            futures::join!(self.decay(options.seed, span), self.draw_jobs(options, span));
-            self.await_moves().await;
-            self.scrub().await;
-        } else if options.scenario == Scenario::Surge {
-            futures::join!(self.keep_backing_up(span), self.draw_jobs(options, span));
-        } else {
-            self.draw_jobs(options, span).await;
+    /// Sleeps, but not beyond the end of the faults.
+    async fn rest(&self, ms: u64) {
+        let end = Instant::now() + Duration::from_millis(ms);
+        while Instant::now() < end && !self.is_ending() {
+            sleep(POLL_INTERVAL.min(end - Instant::now())).await;
+        }
+    }
+
+    async fn run_job(mut self, job: Kind, mut rng: Rng) {
+        self.job = Some(job);
+        let mut outcome = Ok(());
+        match job {
+            Kind::Grow => self.grow(1 + rng.below(3) as usize).await,
+            Kind::Shrink => self.shrink(1 + rng.below(3) as usize, rng).await,
+            Kind::Turnover => self.turn_over(rng).await,
+            Kind::Reconsider => self.reconsider(rng).await,
+            Kind::SwapVolume => outcome = self.swap_volume(rng).await,
+            Kind::ToggleErasure => outcome = self.toggle_erasure(rng).await,
+            Kind::Backup => self.back_up().await,
+            Kind::Split => self.keep_splitting(rng).await,
+            Kind::Recode => outcome = self.recode(self.plan.seed).await,
+            Kind::Rearrange => outcome = self.rearrange(rng).await,
+            other => unreachable!("{other} is not a job"),
+        }
+        self.shared.lock().report(outcome);
+    }
+
+    /// Starts jobs until the faults end, and waits for them and for all moves of replicas.
+    async fn work(self) {
+        let mut rng = self.plan.rng("operator");
+        let mut running = JoinSet::new();
+        for job in self.plan.kinds(|kind| matches!(kind, Kind::Split | Kind::Recode | Kind::Rearrange)) {
+            running.spawn(self.clone().run_job(job, Rng::new(rng.next_u64())));
+        }
+
+        let mut jobs = self.plan.kinds(Kind::is_drawn_job);
+        sleep(Duration::from_millis(rng.below(500))).await;
+        while !jobs.is_empty() && !self.is_ending() {
+            let job = *rng.pick(&jobs);
+            // There are not enough machines for a second one.
+            jobs.retain(|other| job != Kind::Turnover || *other != job);
+            running.spawn(self.clone().run_job(job, Rng::new(rng.next_u64())));
+            self.rest(100 + rng.below(self.plan[Setting::JobMs])).await;
+        }
+        running.join_all().await;
+
+        while !self.is_ending() || !self.with_cluster(|site| site.calm).await {
+            sleep(POLL_INTERVAL).await;
+        }
+        if self.plan.has(Kind::Restore) {
+            self.back_up().await;
         }
         self.await_moves().await;
-        self.shared.lock().done = true;
-    }
-
-    /// Starts jobs for `span`, and waits for them.
-    async fn draw_jobs(&self, options: Options, span: Duration) {
-        let mut rng = Rng::new(options.seed ^ 0x6f70_6572_6174_6f72);
-        let (mut job, later) = jobs(options.scenario);
-        let (mut after, mut running) = (Duration::from_millis(rng.below(500)), Vec::new());
-        // Each split costs CPU time for the rest of the run.
-        let mut splits_left = 3;
-        while after < span {
-            let skipped = match job {
-                Job::Split => splits_left == 0,
-                // With older leaders a lost disk may have had the last copy.
-                Job::SwapVolume => options.demand == CopyRequirement::LastCopy,
-                _ => false,
-            };
-            if !skipped {
-                splits_left -= u32::from(matches!(job, Job::Split));
-                let begun = self.begin(job, Rng::new(rng.next_u64()));
-                running.push(sleep(after).then(|()| begun));
-            }
-            (job, after) = (*rng.pick(later), after + Duration::from_millis(100 + rng.below(2500)));
+        if self.with_cluster(|site| !site.cluster.decayed.is_empty()).await {
+            self.scrub().await;
         }
-        running.into_iter().collect::<futures::stream::FuturesUnordered<_>>().collect::<()>().await;
+        self.shared.lock().done = true;
     }
 
     /// Waits until every group has the voters that the map gives it.
@@ -232,7 +171,8 @@ impl JobContext {
                     let text = format!("group {group} from {:?} to {wanted:?}", shard.voters);
                     (shard.voters != [wanted]).then_some(text)
                 });
-                moving.collect::<Vec<_>>()
+                let replacement = site.lacks_a_disk().then(|| "a node has not been replaced".to_owned());
+                moving.chain(replacement).collect::<Vec<_>>()
             });
             match &moving.await[..] {
                 [] => return self.conclude("moves", "ended"),
@@ -249,42 +189,43 @@ impl Shared {
 }
 
 /// The operator, as the simulation sees it.
-pub struct Operator {
-    shared: Arc<Mutex<Shared>>,
-    roster: Roster,
-}
+pub(super) struct Operator(JobContext);
 
 impl Operator {
-    /// Starts an operator who begins jobs until `end_ms`.
-    pub(super) fn start(options: &Options, cluster: &Cluster, admin: Admin, archive: Archive, end_ms: u64) -> Self {
-        let context = JobContext { admin, archive, erasure: cluster.erasure, shared: Arc::default() };
-        let shared = context.shared.clone();
-        cluster.clients.spawn(context.work(options.clone(), Duration::from_millis(end_ms - cluster.now_ms())));
-        Self { shared, roster: Roster::default() }
+    pub fn new(plan: &Plan, admin: &holdfast::Admin, archive: Archive, meetings: Meetings) -> Self {
+        let location = BackupLocation { files: Arc::new(SimulatedFiles::new(plan.seed)), seams: admin.seams.clone() };
+        let admin = admin.cluster.clone();
+        Self(JobContext { admin, archive, location, plan: plan.clone(), meetings, job: None, shared: Arc::default() })
     }
 
-    /// Runs the jobs' queued actions, and returns their events or a job's failure. `calm` means that no fault is
-    /// active.
-    pub fn act(&mut self, cluster: &mut Cluster, custody: &Custody, calm: bool) -> Result<Vec<Event>, String> {
-        let actions = std::mem::take(&mut self.shared.lock().actions);
-        let mut site = ClusterAccess { cluster, custody, roster: &mut self.roster, calm };
-        actions.into_iter().for_each(|action| action(&mut site));
-        let mut shared = self.shared.lock();
+    pub fn start(&self, cluster: &Cluster) {
+        cluster.clients.spawn(self.0.clone().work());
+    }
+
+    /// Lets no further job begin.
+    pub fn wind_up(&self) {
+        self.0.shared.lock().is_ending = true;
+    }
+
+    /// Runs the jobs' queued actions, and returns their events or a job's failure.
+    pub fn act(&self, site: &mut ClusterAccess<'_>) -> Result<Vec<Event>, String> {
+        let actions = std::mem::take(&mut self.0.shared.lock().actions);
+        actions.into_iter().for_each(|action| action(site));
+        let mut shared = self.0.shared.lock();
         shared.violation.take().map_or_else(|| Ok(std::mem::take(&mut shared.events)), Err)
-    }
-
-    /// Whether no fault may begin now.
-    pub fn needs_calm(&self) -> bool {
-        self.roster.needs_calm
     }
 
     /// Whether all jobs and all moves have ended.
     pub fn is_done(&self) -> bool {
-        self.shared.lock().done
+        self.0.shared.lock().done
+    }
+
+    pub fn take_backups(&self) -> Vec<Backup> {
+        std::mem::take(&mut self.0.shared.lock().backups)
     }
 
     /// What the jobs wait for.
     pub fn pending(&self) -> Vec<String> {
-        self.shared.lock().waits.iter().map(|(subject, reason)| format!("{subject}: {reason}")).collect()
+        self.0.shared.lock().waits.iter().map(|(subject, reason)| format!("{subject}: {reason}")).collect()
     }
 }

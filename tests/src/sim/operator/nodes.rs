@@ -1,5 +1,6 @@
 //! Jobs that add, drain and remove nodes.
 
+use std::ops::RangeBounds;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -14,6 +15,7 @@ use tokio::time::{Instant, sleep};
 use super::JobContext;
 use crate::rng::Rng;
 use crate::sim::cluster::name;
+use crate::sim::plan::Kind;
 use crate::sim::setup::{MACHINES_MAX, NODES_MAX};
 
 /// A command is abandoned after being rejected for this long.
@@ -56,7 +58,9 @@ impl JobContext {
         for at in added.await {
             let subject = format!("add {}", name(at));
             while self
-                .with_cluster(move |site| site.cluster.machines[at].id.is_none() && !site.roster.claimed.contains(&at))
+                .with_cluster(move |site| {
+                    site.cluster.machines[at].id.is_none() && !site.cluster.roster.claimed.contains(&at)
+                })
                 .await
             {
                 self.wait(&subject, "it has not joined").await;
@@ -67,17 +71,16 @@ impl JobContext {
 
     /// Decommissions up to `count` nodes at once.
     pub(super) async fn shrink(&self, count: usize, mut rng: Rng) {
-        let leaving = self.claim(count, Rng::new(rng.next_u64())).await;
+        let leaving = self.claim(count, .., Rng::new(rng.next_u64())).await;
         join_all(leaving.into_iter().map(|(at, id)| self.decommission(at, id, DecommissionMethod::draw(&mut rng))))
             .await;
     }
 
     /// Replaces all nodes by new ones.
     pub(super) async fn turn_over(&self, mut rng: Rng) {
-        let old = self.with_cluster(|site| site.staying()).await;
-        self.grow(old.len().max(3)).await;
-        let claimed: Vec<usize> = old.iter().map(|(at, _)| *at).collect();
-        self.with_cluster(move |site| site.roster.claimed.extend(claimed)).await;
+        let count = self.with_cluster(|site| site.cluster.machines.len()).await;
+        self.grow(count.max(3)).await;
+        let old = self.claim(count, ..count, Rng::new(rng.next_u64())).await;
         let way = DecommissionMethod::draw(&mut rng);
         if rng.percent(70) {
             join_all(old.into_iter().map(|(at, id)| self.decommission(at, id, way))).await;
@@ -90,7 +93,7 @@ impl JobContext {
 
     /// Drains a node for a while, and cancels the drain.
     pub(super) async fn reconsider(&self, mut rng: Rng) {
-        let Some((at, id)) = self.claim(1, Rng::new(rng.next_u64())).await.pop() else { return };
+        let Some((at, id)) = self.claim(1, .., Rng::new(rng.next_u64())).await.pop() else { return };
         let subject = format!("drain {} for a while", name(at));
         self.note(format!("{subject}: begins"));
         if self.drain(&subject, id, true).await {
@@ -99,21 +102,24 @@ impl JobContext {
         self.release(&subject, at, id).await;
     }
 
-    /// Claims up to `count` nodes that may leave: one always stays, and three while a disk is missing.
-    pub(super) async fn claim(&self, count: usize, mut rng: Rng) -> Vec<(usize, NodeId)> {
+    /// Claims up to `count` of these machines. One node always stays, and three if a disk is missing or a clock may be
+    /// wrong.
+    pub(super) async fn claim(
+        &self,
+        count: usize,
+        machines: impl RangeBounds<usize> + Send + 'static,
+        mut rng: Rng,
+    ) -> Vec<(usize, NodeId)> {
         self.with_cluster(move |site| {
             let mut staying = site.staying();
-            let keep = if site.roster.needs_calm {
-                usize::MAX
-            } else if site.lacks_a_disk() {
-                3
-            } else {
-                1
-            };
-            let count = count.min(staying.len().saturating_sub(keep));
+            let keep = if site.lacks_a_disk() || site.cluster.plan.outvotes_clocks() { 3 } else { 1 };
+            let spare = if site.needs_calm() { 0 } else { staying.len().saturating_sub(keep) };
+            staying.retain(|(at, _)| machines.contains(at));
+
+            let count = count.min(spare).min(staying.len());
             let claimed: Vec<_> =
                 (0..count).map(|_| staying.remove(rng.below(staying.len() as u64) as usize)).collect();
-            site.roster.claimed.extend(claimed.iter().map(|(at, _)| *at));
+            site.cluster.roster.claimed.extend(claimed.iter().map(|(at, _)| *at));
             claimed
         })
         .await
@@ -125,7 +131,7 @@ impl JobContext {
         if !self.drain(subject, id, false).await {
             return false;
         }
-        self.with_cluster(move |site| site.roster.claimed.remove(&at)).await;
+        self.with_cluster(move |site| site.cluster.roster.claimed.remove(&at)).await;
         self.conclude(subject, "the node stays");
         true
     }
@@ -159,6 +165,12 @@ impl JobContext {
             }
             // An attempt whose response was lost has removed the node.
             self.remove(subject, id, None).await;
+        }
+        let voting = self.with_cluster(move |site| site.custody.voter_sets().find(|set| set.contains(&id)).cloned());
+        if let Some(voters) = voting.await {
+            self.shared
+                .lock()
+                .report(Err(format!("commands hold: {subject} has succeeded, but {voters:?} still vote")));
         }
         while way == DecommissionMethod::DrainAndInspect
             && let left @ 1.. = self.with_cluster(move |site| site.cluster.blob_files(at).len()).await
@@ -227,10 +239,11 @@ impl JobContext {
     /// `give_up_after`.
     pub(super) async fn remove(&self, subject: &str, id: NodeId, give_up_after: Option<Duration>) -> bool {
         let (began, mut listed) = (Instant::now(), true);
+        let lose_data = self.plan.has(Kind::LoseData);
         loop {
             let progress = match listed {
-                true => node::remove(&self.admin, &id.to_string(), ACCEPTED).await,
-                false => node::removed(&self.admin, id.0, false).await,
+                true => node::remove(&self.admin, &id.to_string(), RemovalOptions { lose_data, ..ACCEPTED }).await,
+                false => node::removed(&self.admin, id.0, lose_data).await,
             };
             match progress {
                 Ok(DrainProgress::Removed { .. }) => return true,

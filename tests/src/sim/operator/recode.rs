@@ -1,4 +1,4 @@
-//! The script of [`Scenario::Recode`](crate::sim::scenario::Scenario::Recode).
+//! The script of [`Kind::Recode`](crate::sim::plan::Kind::Recode).
 //!
 //! ```text
 //! on ─▶ off ─▶ on ─▶ grow | replace | split and wipe | move and remove ─▶ stalled upload ─▶ off, in some seeds
@@ -14,10 +14,10 @@ use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use holdfast_wire::request::{RootRefusal, RootRequest};
 use tokio::time::sleep;
 
+use super::JobContext;
 use super::nodes::DecommissionMethod;
-use super::{ClusterAccess, JobContext};
 use crate::rng::Rng;
-use crate::sim::cluster::name;
+use crate::sim::cluster::{ClusterAccess, name};
 use crate::sim::coding::{BLOCK, decide, request_id};
 
 /// The number of voters of a shard that has grown.
@@ -124,7 +124,7 @@ impl JobContext {
 
     async fn move_and_remove(&self, rng: Rng) -> Result<(), String> {
         self.grow(1).await;
-        for (at, id) in self.claim(1, rng.clone()).await {
+        for (at, id) in self.claim(1, .., rng.clone()).await {
             self.decommission(at, id, DecommissionMethod::Drain).await;
         }
         self.await_fragments().await;
@@ -132,7 +132,7 @@ impl JobContext {
         self.stall_an_upload().await;
         // If the drain was given up, there is a successor.
         let three_left = self.with_cluster(|site| site.size() == 3).await;
-        let leaving = if three_left { self.claim(1, rng).await.pop() } else { None };
+        let leaving = if three_left { self.claim(1, .., rng).await.pop() } else { None };
         let Some((at, id)) = leaving else { return self.switch(false).await };
         let removed = self.remove_at_once(id).await;
         if removed != Err(RootRefusal::Erasure(ErasureRefusal::FewerVoters)) {

@@ -5,9 +5,9 @@ use std::time::Duration;
 use holdfast_wire::id::GroupId;
 use tokio::time::sleep;
 
-use super::{ClusterAccess, JobContext};
+use super::JobContext;
 use crate::sim::archive::PendingWrite;
-use crate::sim::cluster::name;
+use crate::sim::cluster::{ClusterAccess, name};
 
 /// The pause between attempts. After repeated fallbacks, a shard takes only copies for several seconds.
 const ATTEMPT_INTERVAL: Duration = Duration::from_secs(1);

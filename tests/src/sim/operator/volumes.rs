@@ -5,9 +5,9 @@ use std::time::Duration;
 use holdfast_wire::id::NodeId;
 use tokio::time::Instant;
 
-use super::{ClusterAccess, JobContext};
+use super::JobContext;
 use crate::rng::Rng;
-use crate::sim::cluster::{Volume, name};
+use crate::sim::cluster::{ClusterAccess, Volume, name};
 
 /// How long the job waits for a moment at which it may begin.
 const BEGIN_WITHIN: Duration = Duration::from_secs(3);
@@ -31,17 +31,19 @@ impl ClusterAccess<'_> {
     fn take_volume(&mut self, rng: &mut Rng) -> Option<Swap> {
         let staying = self.staying();
         let only_peer = staying.iter().find(|(at, _)| self.cluster.is_only_peer(*at));
-        if staying.len() < 2 || self.lacks_a_disk() {
+        if staying.len() < 2 || self.lacks_a_disk() || self.needs_calm() {
             return None;
         }
         let (at, id) = *only_peer.filter(|_| rng.percent(60)).unwrap_or(rng.pick(&staying));
-        let expendable = staying.len() > 2 && self.custody.voter_sets().all(|voters| voters.len() > 2);
+        let expendable = self.is_expendable(at);
         let needs_calm = self.cluster.is_only_peer(at);
-        if !(expendable || self.depends_on(id)) || needs_calm && !(self.calm && self.cluster.is_ready()) {
+        if !(expendable || self.depends_on(id) && !self.has_last_files(at))
+            || needs_calm && !(self.calm && self.cluster.is_ready())
+        {
             return None;
         }
-        self.roster.claimed.insert(at);
-        (self.roster.swapping, self.roster.needs_calm) = (true, needs_calm);
+        self.cluster.roster.claimed.insert(at);
+        (self.cluster.roster.swapping, self.cluster.roster.needs_calm) = (true, needs_calm);
         self.cluster.kill(at);
         let old = self.cluster.wipe(at);
         self.cluster.start(at);
@@ -72,8 +74,6 @@ impl JobContext {
                 (None, Some(old)) => {
                     site.cluster.kill(at);
                     site.cluster.mount(at, old);
-                    // It was away when the adversary ended its faults.
-                    site.cluster.machines[at].disk.heal();
                     site.cluster.start(at);
                     Some(Ok("the old volume is mounted again"))
                 }
@@ -88,8 +88,8 @@ impl JobContext {
             |()| format!("replacement: {subject}, and replaced a node without which a group has no majority");
         self.conclude(subject, outcome.map_err(locked_out)?);
         self.with_cluster(move |site| {
-            site.roster.claimed.remove(&at);
-            (site.roster.swapping, site.roster.needs_calm) = (false, false);
+            site.cluster.roster.claimed.remove(&at);
+            (site.cluster.roster.swapping, site.cluster.roster.needs_calm) = (false, false);
         })
         .await;
         Ok(())

@@ -7,9 +7,8 @@ use holdfast_wire::id::GroupId;
 use holdfast_wire::request::Request;
 use tokio::time::{Instant, sleep};
 
-use super::{ClusterAccess, JobContext};
-use crate::rng::Rng;
-use crate::sim::cluster::{Cluster, name};
+use super::JobContext;
+use crate::sim::cluster::{Cluster, ClusterAccess, name};
 
 /// The only shard at the start.
 const SHARD: GroupId = GroupId(1);
@@ -47,7 +46,7 @@ impl JobContext {
             self.straggle(at, restart).await;
         }
         self.archive.pause(false);
-        self.with_cluster(|site| site.roster.needs_calm = false).await;
+        self.with_cluster(|site| site.cluster.roster.needs_calm = false).await;
         Ok(())
     }
 
@@ -87,7 +86,7 @@ impl JobContext {
         });
         let stopped = stopped.await;
         while self.with_cluster(|site| site.custody.groups.len() < 3).await {
-            self.split(Rng::new(0)).await;
+            self.split(SHARD).await;
             self.at_first_tick(|site| (site.custody.groups.len() > 2).then_some(())).await;
         }
         if let Some((at, applied)) = stopped {
@@ -99,7 +98,7 @@ impl JobContext {
             sleep(PURGE_INTERVAL).await;
             self.return_without_the_child(at).await;
         }
-        self.with_cluster(|site| site.roster.needs_calm = false).await;
+        self.with_cluster(|site| site.cluster.roster.needs_calm = false).await;
     }
 
     async fn return_without_the_child(&self, at: usize) {
@@ -121,7 +120,7 @@ impl JobContext {
     }
 
     async fn hold_off_faults(&self) {
-        self.with_cluster(|site| site.roster.needs_calm = true).await;
+        self.with_cluster(|site| site.cluster.roster.needs_calm = true).await;
         let busy = |site: &ClusterAccess<'_>| !(site.calm && site.cluster.is_ready());
         self.await_cluster("calm", move |site| busy(site).then(|| "a fault lasts".to_owned())).await;
     }

@@ -1,4 +1,4 @@
-//! The script of [`Scenario::Zones`](crate::sim::scenario::Scenario::Zones): nodes join, voters leave one by one, and
+//! The script of [`Kind::Rearrange`](crate::sim::plan::Kind::Rearrange): nodes join, voters leave one by one, and
 //! the replication factor is raised. [`homes`](crate::sim::homes) checks where the groups go.
 
 use std::time::Duration;
@@ -22,8 +22,7 @@ const HEARD_AFTER: Duration = Duration::from_millis(500);
 const GROWN_VOTERS: u8 = 4;
 
 impl JobContext {
-    pub(super) async fn rearrange(&self, seed: u64) -> Result<(), String> {
-        let mut rng = Rng::new(seed ^ 0x7a6f_6e65_7300_0000);
+    pub(super) async fn rearrange(&self, mut rng: Rng) -> Result<(), String> {
         // While rebalancing is paused, only the commands change the map.
         self.pause(true).await;
         self.grow(3).await;
@@ -33,7 +32,7 @@ impl JobContext {
             let id = *rng.pick(&voters);
             let staying = self.with_cluster(|site| site.staying()).await;
             let (at, _) = staying.into_iter().find(|(_, node)| *node == id).ok_or("a voter has no machine")?;
-            self.with_cluster(move |site| site.roster.claimed.insert(at)).await;
+            self.with_cluster(move |site| site.cluster.roster.claimed.insert(at)).await;
             // The operator insists on half of the drains that are refused.
             if self.drain_safely(at, id).await? || rng.percent(50) {
                 self.decommission(at, id, *rng.pick(&[DecommissionMethod::Drain, DecommissionMethod::Remove])).await;

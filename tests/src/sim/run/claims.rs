@@ -1,7 +1,8 @@
-//! The checks of *honest status* that need a quiet cluster: the sizes and spare fragments, and the report of a loss.
+//! The checks of *honest status* that need a quiet cluster: the tolerance, the sizes, and the report of a loss.
 
 use holdfast::cluster::Cluster as Admin;
 use holdfast::cluster::status::ClusterStatus;
+use holdfast_cluster::router::Router;
 use holdfast_replica::file::Files;
 use holdfast_wire::id::{BlobId, GroupId};
 
@@ -16,6 +17,33 @@ const POLL_MS: u64 = 200;
 type Tick = fn(&mut Simulation) -> Result<(), String>;
 
 impl Simulation {
+    /// Takes down as many nodes or zones as the status says may fail, and then writes to the archive and reads all of it.
+    pub(super) fn survive_as_claimed(&mut self, admin: &Admin, router: &Router) -> Result<(), String> {
+        let observer = admin.clone();
+        let tolerance = self.on_clients("the status is read", async move { Ok(observer.status()) })?;
+        let tolerance = tolerance.and_then(|status| status.tolerance).ok_or("honest status: it has no tolerance")?;
+
+        let mut rng = self.cluster.plan.rng("tolerance");
+        let mut victims: Vec<usize> = self.cluster.enabled_machines().collect();
+        victims.sort_by_cached_key(|_| rng.next_u64());
+        if tolerance.zones > Some(0) && rng.percent(50) {
+            let [zone, _] = self.cluster.plan.domain(victims[0]);
+            victims.retain(|at| self.cluster.plan.domain(*at)[0] == zone);
+        } else {
+            victims.truncate(tolerance.nodes);
+        }
+        victims.iter().for_each(|at| self.cluster.take_down(*at, u64::MAX));
+
+        let (archive, router) = (self.archive.clone(), router.clone());
+        let names: Vec<String> = victims.iter().copied().map(name).collect();
+        let served = self.on_clients(&format!("the archive is served without {names:?}"), async move {
+            archive.add_one().await;
+            archive.read_first(archive.acknowledged(), &router).await
+        });
+        victims.into_iter().for_each(|at| self.cluster.take_down(at, 0));
+        served.map_err(|violation| format!("{violation}; the status has said: {tolerance}"))
+    }
+
     /// The coded bytes and the spare fragments are those of the committed state, which the files are known to match.
     pub(super) fn storage_is_as_reported(&mut self, admin: &Admin) -> Result<(), String> {
         if !self.cluster.erasure {
@@ -60,7 +88,7 @@ impl Simulation {
         // The other invariants do not hold any more.
         let tick: Tick = |run| {
             run.cluster.tick();
-            run.status.check(&run.cluster)
+            run.status.check(&run.cluster, &run.custody)
         };
         let names = |status: &ClusterStatus, lost: bool| {
             matches!(&status.unreadable[..], [one] if one.object == object && one.lost == lost)

@@ -9,15 +9,14 @@ use super::{Simulation, WHOLE_WITHIN};
 use crate::check::CheckResult;
 use crate::check::replicas::{self, Replica};
 use crate::sim::cluster::{Cluster, name};
-use crate::sim::faults::GROWN;
-use crate::sim::scenario::Scenario;
+use crate::sim::plan::{Kind, Setting};
 
 /// How often all files are compared with the seats and codes, in milliseconds.
 const MISFIT_INTERVAL: u64 = 20;
 
 impl Simulation {
     /// The ranges of the shards tile the hash space.
-    pub(super) fn one_owner(&self) -> Result<(), String> {
+    fn one_owner(&self) -> Result<(), String> {
         let mut ranges: Vec<_> = self.cluster.shards().into_values().map(|(range, _)| range).collect();
         ranges.sort_by_key(|range| range.first);
         let end = ranges
@@ -26,32 +25,27 @@ impl Simulation {
         (end == Some(1 << 64)).then_some(()).ok_or_else(|| format!("one owner: the shards hold {ranges:x?}"))
     }
 
-    /// A run of [`Scenario::Recode`] proves nothing about a path that no blob has taken.
-    pub(super) fn took_every_path(&self) -> Result<(), String> {
+    /// A run of [`Kind::Recode`] proves nothing about a path that no blob has taken.
+    fn took_every_path(&self) -> Result<(), String> {
         let paths = self.custody.history.paths;
-        match self.scenario == Scenario::Recode && [paths.in_put, paths.fallbacks, paths.background].contains(&0) {
+        match self.cluster.plan.has(Kind::Recode) && [paths.in_put, paths.fallbacks, paths.background].contains(&0) {
             true => Err(format!("inconclusive: the run has {paths}")),
             false => Ok(()),
         }
     }
 
-    /// Checks that each data directory passes `holdfast verify` once all nodes are stopped. Blobs with injected bit rot
-    /// are excused if nothing, not even a scrub, has read them since.
-    pub(super) fn sound(&mut self) -> Result<(), String> {
+    /// Checks that each data directory passes `holdfast verify` once all nodes are stopped. A scrub has had to repair
+    /// all injected damage.
+    pub fn sound(&mut self) -> Result<(), String> {
         for at in self.cluster.enabled_machines().collect::<Vec<_>>() {
-            self.cluster.kill(at);
+            self.cluster.take_down(at, u64::MAX);
             let machine = &self.cluster.machines[at];
             let (files, engine) = (Arc::new(machine.disk.clone()), Arc::new(machine.engine.clone()));
             let clock = Arc::new(machine.clock.clone());
             let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
             let runtime = runtime.expect("a runtime without I/O needs nothing that could be missing");
             let report = runtime.block_on(verify(files, Path::new("/data"), engine, clock));
-            let mut replica = Replica::new(&name(at), report);
-            let rots = self.scenario.rots();
-            replica.problems.retain(|problem| {
-                let bad = problem.contains(" is corrupt: ") || problem.ends_with(" cannot be read");
-                !(rots && problem.starts_with("blob ") && bad)
-            });
+            let replica = Replica::new(&name(at), report);
             if let CheckResult::Violated(found) | CheckResult::Undecided(found) = replicas::sound(&[replica]) {
                 return Err(format!("sound: {}", found.join("; ")));
             }
@@ -62,23 +56,24 @@ impl Simulation {
 
     /// Checks that replicas at the same applied index have the same state, and that no blob is missing. With erasure
     /// coding, every voter must have the very file that is called for, and the fragments must decode to the uploads.
-    pub(super) fn agreement(&mut self) -> Result<(), String> {
-        let scenario = self.scenario;
+    pub fn agreement(&mut self) -> Result<(), String> {
         let whole = |cluster: &Cluster| {
-            let nodes: Vec<_> = cluster.machines.iter().map(|machine| machine.node.lock()).collect();
-            let statuses: Vec<_> = nodes.iter().flat_map(|node| node.iter().flat_map(|node| node.statuses())).collect();
-            nodes.iter().all(|node| node.iter().all(|node| node.split_step().is_none()))
+            let statuses: Vec<_> = (0..cluster.machines.len()).flat_map(|at| cluster.statuses(at)).collect();
+            let replicas = cluster.plan[Setting::Replicas] as usize;
+            let has_room = cluster.enabled_machines().count() >= replicas
+                && !cluster.plan.has_any(&[Kind::Domains, Kind::Shrink, Kind::Turnover, Kind::Recode]);
+            cluster.is_ready()
+                && statuses.iter().all(|status| !has_room || status.voters.len() >= replicas)
+                && cluster.split_step().is_none()
                 && statuses.iter().all(|status| {
-                    let grown = scenario != Scenario::Grow || nodes.len() < GROWN || status.voters.len() == GROWN;
-                    let same = statuses.iter().filter(|other| other.group == status.group);
-                    grown && status.missing_blobs == 0 && same.clone().all(|other| other.applied == status.applied)
+                    let mut same = statuses.iter().filter(|other| other.group == status.group);
+                    status.missing_blobs == 0 && same.all(|other| other.applied == status.applied)
                 })
         };
-        let settled =
-            self.until_seen("all replicas have applied everything and hold every blob", WHOLE_WITHIN, |run| {
-                let due = !run.cluster.erasure || run.cluster.now_ms().is_multiple_of(MISFIT_INTERVAL);
-                due && whole(&run.cluster) && run.misfit().is_none()
-            });
+        let settled = self.until("all replicas have applied everything and hold every blob", WHOLE_WITHIN, |run| {
+            let due = !run.cluster.erasure || run.cluster.now_ms().is_multiple_of(MISFIT_INTERVAL);
+            due && whole(&run.cluster) && run.misfit().is_none()
+        });
         settled.map_err(|late| [Some(late), self.misfit()].into_iter().flatten().collect::<Vec<_>>().join("; "))?;
         self.custody.decode_all(&self.cluster)?;
         let held = self.cluster.enabled_machines().map(|at| {
@@ -94,7 +89,9 @@ impl Simulation {
         {
             return Err(format!("agreement: {}", found.join("; ")));
         }
-        Ok(())
+        self.watch.complete(&self.cluster)?;
+        self.took_every_path()?;
+        self.one_owner()
     }
 
     fn misfit(&self) -> Option<String> {

@@ -1,17 +1,15 @@
-//! The end of [`Scenario::Restore`](crate::sim::scenario::Scenario::Restore): a backup is restored onto the nodes of a
-//! new cluster, which is then checked like the first.
+//! Restores a backup onto the nodes of a new cluster, which is then checked like the first, and compared with what the
+//! clients had written.
 
-use std::sync::Arc;
+use holdfast_wire::id::GroupId;
 
-use holdfast::cluster::Cluster as Admin;
-use holdfast_replica::node::RestoreConfig;
-
-use super::{Options, SCAN_WITHIN, Simulation, Slot, WHOLE_WITHIN};
+use super::{SCAN_WITHIN, Simulation, WHOLE_WITHIN};
+use crate::client::raw::Wire;
 use crate::rng::Rng;
-use crate::sim::backup::back_up;
-use crate::sim::cluster::{Cluster, name};
-use crate::sim::custody::Custody;
-use crate::sim::faults::Adversary;
+use crate::sim::cluster::name;
+use crate::sim::meetings::Meetings;
+use crate::sim::operator::Backup;
+use crate::sim::plan::{Kind, Plan, Setting};
 
 /// The numbers of nodes and of replicas. Each survives the loss of one of three zones.
 const SHAPES: [(usize, u8); 5] = [(3, 3), (4, 3), (5, 3), (5, 5), (6, 6)];
@@ -20,62 +18,61 @@ const FAULTS_MAX: u64 = 6;
 const PAUSE_MAX_MS: u64 = 700;
 
 impl Simulation {
-    pub(super) fn restore_elsewhere(&mut self, admin: Admin, options: &Options) -> Result<(), String> {
-        let backup = self.on_clients("the backup is taken", async move { back_up(&admin, 0).await })?;
+    pub(super) fn restore_elsewhere(&mut self, mut backup: Backup, number: usize) -> Result<(), String> {
+        let plan = &self.cluster.plan;
+        let mut rng = plan.rng(&format!("restore {number}"));
+        let (nodes, replicas) = if plan.has(Kind::Restore) { *rng.pick(&SHAPES) } else { (1, 1) };
+        backup.restore.erasure = if nodes > 1 { *rng.pick(&[None, Some(true), Some(false)]) } else { Some(false) };
 
-        let mut rng = Rng::new(options.seed ^ 0x7265_7374_6f72_6500);
-        let mut setup = self.cluster.setup;
-        (setup.nodes, setup.replicas) = *rng.pick(&SHAPES);
-        setup.peers = setup.nodes;
-        let erasure = *rng.pick(&[None, Some(true), Some(false)]);
-        self.note(format!(
-            "restoring onto {} nodes with {} replicas and erasure {erasure:?}",
-            setup.nodes, setup.replicas
-        ));
-        let is_coded = erasure.unwrap_or(self.cluster.erasure);
-        self.cluster = Cluster::new(rng.next_u64() >> 16, setup, self.scenario, is_coded);
-        self.cluster.clients.start(async {});
-        self.cluster.slow_down();
-        let source = Arc::new(backup);
-        self.cluster.restore_from(RestoreConfig {
-            source,
-            backup: None,
-            erasure,
-            allow_shared_zones: false,
-            skip_damaged: false,
-        });
-        self.reset_checkers(options);
+        let erasure = if backup.restore.erasure.unwrap_or(self.cluster.erasure) { "erasure" } else { "" };
+        let words = format!("nodes={nodes} peers={nodes} replicas={replicas} gateways=1 tick-ms=5 spacing=5 {erasure}");
+        let words = format!("{words} inline-max={}", plan[Setting::InlineMax]);
+        let mut restored = Self::new(&Plan::draw(&words, "", rng.next_u64() >> 16)?, Meetings::default());
+        restored.cluster.leapt_ms = self.cluster.leapt_ms + self.cluster.now_ms();
+        restored.cluster.slow_down();
+        restored.cluster.restore_from(backup.restore.clone());
+        self.note(format!("a backup is restored onto {words}"));
 
-        self.disturb_restore(&mut rng)?;
-        self.until("the restored cluster is ready", WHOLE_WITHIN, Cluster::is_ready)?;
-        self.agreement()?;
-        self.one_owner()?;
-
-        self.cluster.stop(rng.below(setup.nodes as u64) as usize);
-        let connect = self.cluster.connect();
-        let archive = self.archive.clone();
-        let read = async move { archive.read_all(&connect.await.0).await };
-        self.on_clients("the restored archive is read without one node", read).map(drop)
+        let checked = restored.check_restore(self, &backup, &mut rng);
+        self.trace.append(&mut restored.trace);
+        self.figures.faults += restored.adversary.installed;
+        self.figures.simulated_ms += restored.cluster.now_ms();
+        checked.map_err(|violation| format!("{violation}, after the restore of a backup"))
     }
 
-    /// The checkers know nothing of the new cluster.
-    fn reset_checkers(&mut self, options: &Options) {
-        let faults = self.adversary.installed;
-        self.adversary = Adversary::new(self.scenario, options.seed);
-        self.adversary.installed = faults;
-        self.custody = Custody::new(options.demand);
-        self.watch = Default::default();
-        self.durable = Default::default();
-        self.status = Default::default();
-        self.pending = Default::default();
-        self.look_ms = 0;
+    fn check_restore(&mut self, origin: &Self, backup: &Backup, rng: &mut Rng) -> Result<(), String> {
+        let nodes = self.cluster.machines.len();
+        self.disturb_restore(if nodes > 1 { FAULTS_MAX } else { 0 }, rng)?;
+        self.until("the restored cluster is ready", WHOLE_WITHIN, |run| run.cluster.is_ready())?;
+        self.agreement()?;
+        // A version ID is a position in a shard's log.
+        for (group, shard) in self.custody.groups.iter().filter(|(group, _)| **group != GroupId::ROOT) {
+            if origin.custody.groups.get(group).is_some_and(|old| shard.applied <= old.applied) {
+                return Err(format!("restored: shard {group} repeats the version IDs after entry {}", shard.applied));
+            }
+        }
+
+        if nodes > 1 {
+            self.cluster.stop(rng.below(nodes as u64) as usize);
+        }
+
+        let connect = self.cluster.connect();
+        let (archive, archived) = (origin.archive.clone(), backup.archived);
+        let (wire, gateway) = (Wire(self.cluster.client_net()), self.cluster.gateways().remove(0));
+        let compared =
+            origin.objects.clone().map(|objects| objects.check_restored(wire, gateway, backup.span_ms.clone()));
+        self.on_clients("the restored objects are read", async move {
+            archive.read_first(archived, &connect.await.0).await?;
+            futures::future::OptionFuture::from(compared).await.unwrap_or(Ok(()))
+        })?;
+        self.sound()
     }
 
     /// Injects faults until the first node has its identity. At most one disk is lost.
-    fn disturb_restore(&mut self, rng: &mut Rng) -> Result<(), String> {
+    fn disturb_restore(&mut self, faults: u64, rng: &mut Rng) -> Result<(), String> {
         let nodes = self.cluster.machines.len();
         let mut has_lost_a_disk = false;
-        for _ in 0..FAULTS_MAX {
+        for _ in 0..faults {
             if !self.restore_for(rng.below(PAUSE_MAX_MS))? {
                 break;
             }
@@ -136,21 +133,5 @@ impl Simulation {
             }
         }
         Ok(false)
-    }
-
-    /// Runs `work` on the clients' host.
-    pub(super) fn on_clients<T: Send + 'static>(
-        &mut self,
-        what: &str,
-        work: impl Future<Output = Result<T, String>> + Send + 'static,
-    ) -> Result<T, String> {
-        let result = Slot::default();
-        let slot = result.clone();
-        self.cluster.clients.spawn(async move {
-            let done = work.await;
-            *slot.lock() = Some(done);
-        });
-        self.until(what, SCAN_WITHIN, |_| result.lock().is_some())?;
-        result.lock().take().ok_or("the clients' host has no result")?
     }
 }

@@ -22,12 +22,12 @@ use tokio::time::sleep;
 
 use super::model::BucketModel;
 use super::plan::{SimSide, SitesPlan};
-use super::site::SimSite;
 use crate::client::raw::{Raw, Wire};
 use crate::client::sign::Keys;
-use crate::sim::cluster::{Cluster, SECRET, admin_with_remotes, keys};
+use crate::sim::cluster::{Cluster, SECRET, Volume, admin_with_remotes, keys};
 use crate::sim::gateway::remote_shared;
 use crate::sim::net::SimNet;
+use crate::sim::run::Simulation;
 use crate::sim::stats::SitesStats;
 
 /// Longer than a gateway's deadline.
@@ -47,7 +47,7 @@ pub enum SitesPhase {
     Finished,
 }
 
-type SitesAction = Box<dyn FnOnce(&mut [SimSite; 2]) + Send>;
+type SitesAction = Box<dyn FnOnce(&mut Simulation) + Send>;
 
 #[derive(Default)]
 pub struct SitesLog {
@@ -66,7 +66,7 @@ pub struct SitesLog {
     /// Lines for the trace.
     pub events: Vec<String>,
     /// What is done to the sites before the next tick.
-    pub actions: Vec<SitesAction>,
+    pub actions: Vec<(SimSide, SitesAction)>,
     pub violation: Option<String>,
     pub operations: u64,
     pub acknowledged: u64,
@@ -147,9 +147,14 @@ impl SitesContext {
         self.handles.lock()[side as usize].clone()
     }
 
-    /// Connects to the cluster that has replaced a site's previous one.
-    pub async fn reconnect(&self, side: SimSide) {
-        let connect = self.with_site(side, |site| SiteHandle::connect(&site.cluster)).await;
+    /// Replaces a site's cluster by a single node on `volume`, and connects to it.
+    pub async fn replace(&self, side: SimSide, volume: Volume) {
+        let replaced = self.with_site(side, move |site| {
+            site.cluster.replace_with(volume);
+            site.forget_history();
+            SiteHandle::connect(&site.cluster)
+        });
+        let connect = replaced.await;
         let handle = Arc::new(connect.await);
         self.handles.lock()[side as usize] = handle;
     }
@@ -175,12 +180,10 @@ impl SitesContext {
     pub async fn with_site<T: Send + 'static>(
         &self,
         side: SimSide,
-        action: impl FnOnce(&mut SimSite) -> T + Send + 'static,
+        action: impl FnOnce(&mut Simulation) -> T + Send + 'static,
     ) -> T {
         let (done, result) = oneshot::channel();
-        self.with_log(|log| {
-            log.actions.push(Box::new(move |sites| drop(done.send(action(&mut sites[side as usize])))))
-        });
+        self.log.lock().actions.push((side, Box::new(move |site| drop(done.send(action(site))))));
         result.await.expect("the simulation runs every action")
     }
 
@@ -220,7 +223,7 @@ impl SitesContext {
         sleep(Duration::from_millis(ms * factor)).await;
     }
 
-    /// Unix milliseconds. All clocks of both sites agree, because the lag compares the times of different hosts.
+    /// Unix milliseconds. This is the true time.
     pub fn now_ms(&self) -> u64 {
         self.site(SimSide::East).seams.clock.unix_millis()
     }

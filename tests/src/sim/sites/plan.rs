@@ -1,9 +1,10 @@
-//! The two sites of a run and the operator's script, drawn from the seed.
+//! The two sites of a run, and the script that the operator follows with them.
 
 use holdfast_wire::configuration::Versioning;
 use holdfast_wire::id::BucketName;
 
 use crate::rng::Rng;
+use crate::sim::plan::{Kind, Plan, Setting};
 
 /// One of the two sites. East is the first primary.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -58,8 +59,6 @@ pub enum RecoveryMethod {
 
 #[derive(Clone, Debug)]
 pub struct SitesPlan {
-    /// The number of nodes of each site. A site of two nodes drains its first one.
-    pub nodes: [usize; 2],
     pub versioning: Versioning,
     pub acts: Vec<SitesAct>,
     /// Whether the whole sites are paired, and not two buckets.
@@ -68,35 +67,28 @@ pub struct SitesPlan {
 }
 
 impl SitesPlan {
-    /// The script and the versioning take turns, so that a few dozen consecutive seeds have all combinations.
-    pub fn draw(seed: u64) -> Self {
-        use SitesAct::{Force, Recover, Switch, Verify};
-        let versioning = [Versioning::Off, Versioning::Enabled, Versioning::Suspended, Versioning::Enabled];
-        let (versioning, is_whole) = (versioning[(seed % 4) as usize], seed.is_multiple_of(5));
-        let mut plan = Self { nodes: [1; 2], versioning, acts: Vec::new(), is_whole, seed };
-        let mut rng = plan.rng(0);
-        plan.nodes = [(); 2].map(|()| *rng.pick(&[1, 1, 2, 2, 3]));
-        if is_whole {
-            plan.acts = rng.pick(&[[Force, Switch], [Switch, Force], [Force, Force]]).to_vec();
-            return plan;
-        }
-        // Neither node of two has a copy of everything.
-        let method =
-            if plan.nodes[0] != 2 && rng.percent(70) { RecoveryMethod::Salvage } else { RecoveryMethod::Restore };
+    pub fn draw(plan: &Plan) -> Self {
+        use SitesAct::{Force, Lifecycle, Recover, RollBack, Switch, Verify};
+
+        let mut rng = plan.rng("sites");
+        let versioning = *rng.pick(&[Versioning::Off, Versioning::Enabled, Versioning::Suspended, Versioning::Enabled]);
+        let nodes = plan[Setting::Nodes];
+        // A salvage needs a node that has a copy of everything.
+        let is_salvaged = nodes <= plan[Setting::Replicas] && rng.percent(70);
+        let method = if is_salvaged { RecoveryMethod::Salvage } else { RecoveryMethod::Restore };
+
         // Each act has its probability in percent.
-        let script: &[(SitesAct, u64)] = match seed % 3 {
-            0 => &[(Verify, 30), (Switch, 100), (Verify, 30), (Switch, 70)],
-            1 => &[(Switch, 30), (Verify, 20), (Force, 100), (Switch, 30)],
-            _ => &[(Recover(method), 100), (Switch, 20)],
+        let script: &[(SitesAct, u64)] = if plan.has(Kind::WholeSite) {
+            &rng.pick(&[[Force, Switch], [Switch, Force], [Force, Force]]).map(|act| (act, 100))
+        } else if plan.has(Kind::SiteForce) {
+            &[(Switch, 30), (Verify, 20), (Force, 100), (Switch, 30)]
+        } else if plan.has(Kind::SiteRecovery) {
+            &[(if nodes == 1 && rng.percent(70) { RollBack } else { Recover(method) }, 100), (Switch, 20)]
+        } else {
+            &[(Lifecycle, 40), (Verify, 30), (Switch, 100), (Lifecycle, 40), (Verify, 30), (Switch, 70)]
         };
-        plan.acts = script.iter().filter(|(_, percent)| rng.percent(*percent)).map(|(act, _)| *act).collect();
-        if seed.is_multiple_of(3) && rng.percent(60) {
-            plan.acts.insert(rng.below(plan.acts.len() as u64) as usize, SitesAct::Lifecycle);
-        }
-        if seed % 3 == 2 && plan.nodes[0] == 1 && rng.percent(70) {
-            plan.acts[0] = SitesAct::RollBack;
-        }
-        plan
+        let acts = script.iter().filter(|(_, percent)| rng.percent(*percent)).map(|(act, _)| *act).collect();
+        Self { versioning, acts, is_whole: plan.has(Kind::WholeSite), seed: plan.seed }
     }
 
     /// A generator that is independent of those with another `salt`.

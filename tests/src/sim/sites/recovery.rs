@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use holdfast_replica::node::{NodeConfig, RestoreConfig, RestoreProgress, Salvage, restore_alone};
+use holdfast::backup_simulation;
+use holdfast_replica::file::SimulatedFiles;
+use holdfast_replica::node::{NodeConfig, RestoreProgress, Salvage, restore_alone};
 use holdfast_wire::replication::ListedRecord;
 
 use super::context::{SiteHandle, SitesPhase, text};
@@ -10,8 +12,7 @@ use super::model::key_number;
 use super::observer::differences;
 use super::operator::SitesOperator;
 use super::plan::{RecoveryMethod, SimSide};
-use crate::sim::backup::back_up;
-use crate::sim::cluster::{Cluster, Machine, Volume};
+use crate::sim::cluster::{Cluster, Volume};
 
 impl SitesOperator {
     pub(super) async fn recover(&self, method: RecoveryMethod) -> Result<(), String> {
@@ -31,8 +32,7 @@ impl SitesOperator {
         // With no backlog left, any later change at the other site is the work of the recovered one.
         let before = self.settled(context.converge(false).await?);
         self.start_over(other).await;
-        context.with_site(lost, move |site| site.replace_with(volume)).await;
-        context.reconnect(lost).await;
+        context.replace(lost, volume).await;
         context.with_log(|log| log.stats.recoveries += 1);
         // Even with its credentials, and asked to, the site must send nothing.
         self.add_remote(lost).await;
@@ -90,9 +90,8 @@ impl SitesOperator {
 
 /// Whether the first node may still reference blobs that the others have deleted.
 fn first_may_lag(cluster: &Cluster) -> bool {
-    let statuses = |machine: &Machine| machine.node.lock().as_ref().map(|node| node.statuses()).unwrap_or_default();
-    let first = statuses(&cluster.machines[0]);
-    let mut all = cluster.machines.iter().flat_map(statuses);
+    let first = cluster.statuses(0);
+    let mut all = (0..cluster.machines.len()).flat_map(|at| cluster.statuses(at));
     !cluster.is_ready()
         || all.any(|other| !first.iter().any(|own| own.group == other.group && own.applied >= other.applied))
 }
@@ -101,15 +100,11 @@ fn first_may_lag(cluster: &Cluster) -> bool {
 async fn restore(site: &SiteHandle, config: NodeConfig) -> Result<Volume, String> {
     let (cluster, seams) = (&site.admin.cluster, &site.seams);
     let volume = Volume::new(seams.random.next_u64(), seams.clock.clone());
+    config.blobs.iter().for_each(|blobs| volume.disk.mount_empty(blobs));
     let (files, engine) = (Arc::new(volume.disk.process()), Arc::new(volume.engine.clone()));
-    let backup = back_up(cluster, seams.clock.unix_millis()).await?;
-    let restore = RestoreConfig {
-        source: Arc::new(backup),
-        backup: None,
-        erasure: None,
-        allow_shared_zones: false,
-        skip_damaged: false,
-    };
+    let location = Arc::new(SimulatedFiles::new(0));
+    let backup = backup_simulation::create(cluster.clone(), location.clone(), seams.clone()).await?;
+    let restore = backup_simulation::restore_config(&backup.name, location, seams);
     restore_alone(restore, config, seams, (files, engine), &RestoreProgress::default()).await.map_err(text)?;
     Ok(volume)
 }

@@ -28,8 +28,7 @@ impl SitesOperator {
         }
         context.converge(false).await?;
         self.start_over(ahead).await;
-        context.with_site(old, move |site| site.replace_with(volume)).await;
-        context.reconnect(old).await;
+        context.replace(old, volume).await;
         context.with_log(|log| log.stats.recoveries += 1);
         let later = self.write_some(old, LATER_WRITES).await?;
         let stopped = || async {

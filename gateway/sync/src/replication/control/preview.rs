@@ -14,6 +14,7 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::feed::Change;
 use holdfast_wire::id::{GroupId, ObjectKey, Seq};
 use holdfast_wire::placement::HashRange;
+use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::remote::RemoteBucket;
 use holdfast_wire::replication::{ReplicationLink, ReplicationRefusal, SiteRole};
 use tokio::time::Instant;
@@ -129,7 +130,7 @@ impl Replicator {
             Some(rules) => rules,
             None => ReplicationRules::parse(&ReplicationRules::everything(&to.bucket)).map_err(ControlError::rules)?,
         };
-        let has_backlog = present.is_some();
+        let has_backlog = present.is_some() && !PlantedBug::BacklogUnpreviewed.is_planted();
         let link = present.unwrap_or_else(|| ReplicationLink::new(SiteRole::Source, to.clone(), self.now_ms()));
         let (changes, next) =
             match after.as_deref().and_then(PreviewPosition::parse).unwrap_or(PreviewPosition::Keys(after)) {

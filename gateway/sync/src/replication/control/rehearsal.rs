@@ -12,6 +12,7 @@ use holdfast_cluster::router::RouteError;
 use holdfast_gateway_store::RemoteError;
 use holdfast_gateway_store::local::{KeyUser, RequestedEncryption};
 use holdfast_wire::bucket::Bucket;
+use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::replication::{Era, ReplicationLink, ReplicationRefusal};
 use tokio::time::timeout;
 
@@ -46,6 +47,9 @@ pub(in crate::replication) enum RehearsalError {
 impl Replicator {
     /// Has the standby rehearse its promotion. A standby of an older release cannot, which is no error.
     pub(crate) async fn request_rehearsal(&self, bucket: &Bucket, link: &ReplicationLink) -> Result<(), ControlError> {
+        if PlantedBug::WayBackUntried.is_planted() {
+            return Ok(());
+        }
         let call = async { self.partner(bucket, &link.other).await?.call_if_known(PartnerCall::Rehearse).await };
         match timeout(REHEARSAL_TIMEOUT, Box::pin(call)).await.unwrap_or_else(|_| Err(RemoteError::Timeout.into())) {
             Ok(Some(response)) => Ok(done(response)?),

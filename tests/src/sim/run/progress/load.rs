@@ -72,7 +72,7 @@ impl SimLoad {
         Self {
             wire: Wire(cluster.client_net()),
             gateways: cluster.gateways(),
-            bodies: Rng::new(cluster.setup.seed).bytes(OFFSETS + BODY_MAX).into(),
+            bodies: Rng::new(cluster.plan.seed).bytes(OFFSETS + BODY_MAX).into(),
             state: Arc::default(),
         }
     }

@@ -1,4 +1,4 @@
-//! The scenarios that check progress on slow disks. Each follows a script, while all invariants are checked as usual.
+//! The scripts that check progress on slow disks, while all invariants are checked as usual.
 
 mod load;
 mod overload;
@@ -8,15 +8,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use holdfast_replica::file::DiskSpeed;
-use holdfast_wire::heartbeat::GroupStatus;
 use holdfast_wire::id::GroupId;
 
 use self::load::{LoadOutcome, LoadRequest, LoadSample, SDK_TIMEOUT, SimLoad};
 use super::{Simulation, WHOLE_WITHIN};
-use crate::sim::cluster::Cluster;
 use crate::sim::coding;
-use crate::sim::scenario::Scenario;
-use crate::sim::stats::RunStats;
+use crate::sim::plan::Kind;
 
 /// The size of an object that is stored in the log.
 const SMALL: usize = 1 << 10;
@@ -24,54 +21,53 @@ const SMALL: usize = 1 << 10;
 const BLOB: usize = 96 << 10;
 
 impl Simulation {
-    pub(super) fn check_progress(&mut self, figures: &mut RunStats) -> Result<(), String> {
-        let load = self.prepare_load()?;
-        match self.scenario {
-            Scenario::Overload => self.overload(&load)?,
-            Scenario::SlowSync => self.slow_syncs(&load)?,
-            Scenario::SlowVoter => self.failover_beside_slow_voter(&load)?,
-            Scenario::SlowNode => self.one_slow_node(&load)?,
+    pub(super) fn check_progress(&mut self, script: Kind, admin: &holdfast::Admin) -> Result<(), String> {
+        let load = self.prepare_load(admin)?;
+        match script {
+            Kind::Overload => self.overload(&load)?,
+            Kind::SlowSync => self.slow_syncs(&load)?,
+            Kind::SlowVoter => self.failover_beside_slow_voter(&load)?,
+            Kind::SlowNode => self.one_slow_node(&load)?,
             other => unreachable!("{other} has no script"),
         }
 
-        self.adversary.clear_faults(&mut self.cluster);
+        let machines = 0..self.cluster.machines.len();
+        self.cluster.unthrottle(machines);
+        self.cluster.machines.iter_mut().for_each(|machine| machine.down_until_ms = 0);
         self.drain(&load)?;
-        self.until("every replica is ready", WHOLE_WITHIN, Cluster::is_ready)?;
-        figures.operations = load.requests();
-        figures.acknowledged = self.on_clients("everything is read again", load.read_all())?;
-        figures.shards = self.cluster.shards().len() as u64;
-        self.watch.complete(&self.cluster)?;
+        self.until("every replica is ready", WHOLE_WITHIN, |run| run.cluster.is_ready())?;
+        self.figures.operations = load.requests();
+        self.figures.acknowledged = self.on_clients("everything is read again", load.read_all())?;
         self.agreement()?;
         self.sound()
     }
 
     /// Its remainders select a script's parameters. The seeds of CI are multiples of 20, and would all select the same.
     fn variant(&self) -> u64 {
-        self.cluster.setup.seed + self.cluster.setup.seed / 97
+        self.cluster.plan.seed + self.cluster.plan.seed / 97
     }
 
     /// Creates the bucket, and stores a few objects for the readers.
-    fn prepare_load(&mut self) -> Result<SimLoad, String> {
+    fn prepare_load(&mut self, admin: &holdfast::Admin) -> Result<SimLoad, String> {
         let load = SimLoad::new(&self.cluster);
         let creation = load.clone().create_bucket();
-        let connection = self.cluster.erasure.then(|| self.cluster.connect());
-        self.cluster.clients.start(async {});
+        let coder = self.cluster.erasure.then(|| admin.cluster.clone());
         self.on_clients("the bucket is created", async move {
             creation.await;
-            if let Some(connection) = connection {
-                coding::turn_on(connection.await.1, Duration::ZERO).await;
+            if let Some(admin) = coder {
+                coding::turn_on(admin, Duration::ZERO).await;
             }
             Ok(())
         })?;
 
-        self.start_clients(&load, &[LoadRequest::Put(SMALL), LoadRequest::Put(BLOB)]);
+        self.start_load(&load, &[LoadRequest::Put(SMALL), LoadRequest::Put(BLOB)]);
         self.observe(&load, 4000)?;
         self.drain(&load)?;
         Ok(load)
     }
 
     /// Starts one unhurried client for each request.
-    fn start_clients(&self, load: &SimLoad, requests: &[LoadRequest]) {
+    fn start_load(&self, load: &SimLoad, requests: &[LoadRequest]) {
         for request in requests {
             self.cluster.clients.spawn(load.clone().closed_loop(*request, Duration::from_millis(250)));
         }
@@ -79,10 +75,7 @@ impl Simulation {
 
     /// Runs for `ms` milliseconds, and returns the attempts that have ended.
     fn observe(&mut self, load: &SimLoad, ms: u64) -> Result<Vec<LoadSample>, String> {
-        let end = self.cluster.now_ms() + ms;
-        while self.cluster.now_ms() < end {
-            self.tick()?;
-        }
+        self.run_for(ms, |_| false)?;
         Ok(load.take_samples())
     }
 
@@ -99,18 +92,8 @@ impl Simulation {
         self.note(event);
     }
 
-    /// The highest term of each group.
-    fn terms(&self) -> BTreeMap<GroupId, u64> {
-        let mut terms = BTreeMap::new();
-        for status in (0..self.cluster.machines.len()).flat_map(|at| statuses(&self.cluster, at)) {
-            let term = terms.entry(status.group).or_insert(0);
-            *term = status.term.max(*term);
-        }
-        terms
-    }
-
     fn check_no_election(&self, before: &BTreeMap<GroupId, u64>) -> Result<(), String> {
-        let after = self.terms();
+        let after = self.cluster.terms();
         if after != *before {
             return Err(format!("leaders stay: no node has failed, but the terms went from {before:?} to {after:?}"));
         }
@@ -133,10 +116,6 @@ impl Simulation {
         self.note(comparison);
         Ok(())
     }
-}
-
-fn statuses(cluster: &Cluster, at: usize) -> Vec<GroupStatus> {
-    cluster.machines[at].node.lock().as_ref().map(|node| node.statuses()).unwrap_or_default()
 }
 
 fn median(samples: &[LoadSample], request: LoadRequest) -> Result<Duration, String> {

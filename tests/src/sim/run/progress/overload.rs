@@ -59,8 +59,8 @@ impl Simulation {
         let healthy = [self.observe(load, plan.window_ms / 4)?, self.drain(load)?].concat();
         check_success(&healthy)?;
 
-        let terms = self.terms();
-        self.start_clients(load, &[LoadRequest::Get(SMALL)]);
+        let terms = self.cluster.terms();
+        self.start_load(load, &[LoadRequest::Get(SMALL)]);
         self.cluster.clients.spawn(load.clone().open_loop(plan.len, plan.factor * best_rate, plan.client_timeout));
         let ramp = self.observe(load, RAMP_MS)?;
         let overloaded = self.observe(load, plan.window_ms)?;

@@ -7,7 +7,7 @@ use holdfast_wire::heartbeat::RaftRole;
 use holdfast_wire::id::GroupId;
 
 use super::load::{LoadRequest, SimLoad};
-use super::{BLOB, SMALL, check_success, median, statuses};
+use super::{BLOB, SMALL, check_success, median};
 use crate::rng::Rng;
 use crate::sim::cluster::name;
 use crate::sim::run::Simulation;
@@ -22,10 +22,10 @@ impl Simulation {
         let variant = self.variant();
         let jitter_ms = [200, 0][variant as usize % 2];
         let speed = DiskSpeed { jitter: Duration::from_millis(jitter_ms), ..with_syncs_of(1000 - jitter_ms / 2) };
-        let terms = self.terms();
+        let terms = self.cluster.terms();
         self.throttle(0..self.cluster.machines.len(), speed);
         for _ in 0..=variant % 3 {
-            self.start_clients(load, &MIXED_LOAD);
+            self.start_load(load, &MIXED_LOAD);
         }
 
         let samples = [self.observe(load, 25_000)?, self.drain(load)?].concat();
@@ -50,31 +50,30 @@ impl Simulation {
             if variant.is_multiple_of(3) { 0..count } else { follower..follower + 1 },
             with_syncs_of(sync_ms),
         );
-        self.start_clients(load, &[LoadRequest::Put(SMALL); 3]);
+        self.start_load(load, &[LoadRequest::Put(SMALL); 3]);
         // The slow node has been noticed in some seeds, and not in others.
         self.observe(load, 500 + rng.below(10_000))?;
 
         let leader = self.shard_leader()?;
         if rng.percent(50) {
-            self.cluster.kill(leader);
-        } else {
             self.cluster.cut_power(leader, true, &mut rng);
         }
+        self.cluster.take_down(leader, u64::MAX);
         self.adversary.installed += 1;
         self.note(format!("leader {} dies", name(leader)));
 
-        let groups = self.terms();
-        self.until("every group has a leader again", 2000 + 10 * sync_ms, |cluster| {
-            groups.keys().all(|group| cluster.leader_of(*group).is_some())
+        let groups = self.cluster.terms();
+        self.until("every group has a leader again", 2000 + 10 * sync_ms, |run| {
+            groups.keys().all(|group| run.cluster.leader_of(*group).is_some())
         })?;
 
         self.drain(load)?;
-        self.start_clients(load, &[LoadRequest::Put(SMALL); 6]);
+        self.start_load(load, &[LoadRequest::Put(SMALL); 6]);
         check_success(&[self.observe(load, 1000)?, self.drain(load)?].concat())
     }
 
     pub(super) fn one_slow_node(&mut self, load: &SimLoad) -> Result<(), String> {
-        self.start_clients(load, &MIXED_LOAD);
+        self.start_load(load, &MIXED_LOAD);
         let healthy = self.observe(load, 3000)?;
 
         let slow = self.shard_leader()?;
@@ -90,7 +89,7 @@ impl Simulation {
 
         let mut bypassed = Vec::new();
         for _ in 0..10 {
-            if let Some(led) = statuses(&self.cluster, slow).iter().find(|status| status.role == RaftRole::Leader) {
+            if let Some(led) = self.cluster.statuses(slow).iter().find(|status| status.role == RaftRole::Leader) {
                 return Err(format!("usual latency: the slow node {} leads group {}", name(slow), led.group));
             }
             bypassed.extend(self.observe(load, 1000)?);
@@ -103,8 +102,8 @@ impl Simulation {
     /// The machine that leads the first shard. A transfer may be under way.
     fn shard_leader(&mut self) -> Result<usize, String> {
         let mut leader = None;
-        self.until("the first shard has a leader", 10_000, |cluster| {
-            leader = cluster.leader_of(GroupId(1));
+        self.until("the first shard has a leader", 10_000, |run| {
+            leader = run.cluster.leader_of(GroupId(1));
             leader.is_some()
         })?;
         Ok(leader.expect("it was just found"))

@@ -1,4 +1,4 @@
-//! The runs of the scenario that pair two whole sites. The operator makes [`changes`] to users, keys and buckets, and
+//! The runs that pair two whole sites. The operator makes [`changes`] to users, keys and buckets, and
 //! switches the sites in between, by force too ([`failover`]), while clients go on ([`meanwhile`]). The [`observer`]
 //! checks *access follows* against the [`model`], and [`lag`] checks *lag is true*.
 

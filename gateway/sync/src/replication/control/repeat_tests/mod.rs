@@ -16,7 +16,7 @@ use holdfast_gateway_store::remote::{PlainNets, RemoteRegistry, RemoteShared};
 use holdfast_gateway_store::{RemoteError, Stores};
 use holdfast_wire::encryption::secrets::Seal;
 use holdfast_wire::handshake::ClusterSecret;
-use holdfast_wire::replication::SiteRole;
+use holdfast_wire::replication::{ReplicationLink, SiteRole};
 use holdfast_wire::seam::{MemoryNet, Seams};
 use holdfast_wire::service::Service;
 use parking_lot::Mutex;
@@ -25,7 +25,7 @@ use tokio::time::{Instant, timeout};
 use tokio_util::task::TaskTracker;
 
 use self::cluster::{ClusterState, Ending, FakeNode, ShardState, Subject, name};
-use self::partner::serve_partner;
+use self::partner::{NO_WAY_BACK, serve_partner};
 use super::{ControlError, Demotion, DemotionOutcome, DivergenceKind, OnDivergence, PromotionOutcome};
 use crate::replication::Replicator;
 use crate::replication::protocol::PartnerCall;
@@ -223,4 +223,21 @@ async fn a_rejoin_fails_if_a_shard_cannot_be_fenced() {
     let error = site.demote_bucket().await.unwrap_err();
     assert!(matches!(error, ControlError::Route(_)), "{error}");
     assert!(site.endings().is_empty(), "the bucket stays fenced");
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_write_is_paused_if_the_standby_fails_its_rehearsal() {
+    // The fake cluster panics at the beginning of a demotion.
+    let site = Site::start(Subject::Bucket, SiteRole::Primary, SiteRole::Standby, ShardState::WriteSent).await;
+    let error = site.demote().await.unwrap_err();
+    assert!(error.contains(NO_WAY_BACK), "{error}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_preview_of_a_resumption_goes_on_to_the_backlog_after_the_last_key() {
+    let site = Site::without_partner(Subject::Bucket, SiteRole::Suspended, ShardState::WriteStuck);
+    let bucket = site.replicator.router().bucket_now(&name()).await.unwrap();
+    let to = ReplicationLink::of(&bucket).unwrap().other;
+    let page = Box::pin(site.replicator.overwrites(&bucket, &to, Some("last".to_owned()))).await.unwrap();
+    assert!(page.next.as_ref().is_some_and(|next| next.contains("backlog")), "{page:?}");
 }

@@ -16,8 +16,11 @@ use tokio::task::JoinSet;
 
 use super::cluster::{ACCESS_KEY, LOCAL, PARTNER, name};
 use crate::replication::protocol::frame::{HEAD_DIGEST, IncomingData, encode_response};
-use crate::replication::protocol::{PartnerCall, PartnerResponse};
+use crate::replication::protocol::{PartnerCall, PartnerRefusal, PartnerResponse};
 use crate::site::protocol::{self, SiteAnswer, SiteCall, SiteRequest, SiteResponse};
+
+/// Why every rehearsal fails.
+pub const NO_WAY_BACK: &str = "its key for this site was deleted";
 
 pub async fn serve_partner(listener: Box<dyn Listener>, role: SiteRole) {
     let mut connections = JoinSet::new();
@@ -53,6 +56,7 @@ async fn respond_as_partner(
             PartnerResponse::Recalled { report, heard_ms: None, heard_revision: None, witnessed: Default::default() }
         }
         PartnerCall::Records { .. } => PartnerResponse::Records(RecordPage::default()),
+        PartnerCall::Rehearse => PartnerResponse::Refused(PartnerRefusal::Other(NO_WAY_BACK.to_owned())),
         other => panic!("unexpected call: {other:?}"),
     };
     Ok(http::Response::new(Full::new(encode_response(&response))))

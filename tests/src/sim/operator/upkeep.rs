@@ -1,0 +1,172 @@
+//! Jobs that split shards, make backups, switch erasure coding and scrub. Any may be refused or fail under faults, as
+//! long as it says so.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use holdfast::{backup_simulation, plan};
+use holdfast_replica::file::SimulatedFiles;
+use holdfast_replica::node::RestoreConfig;
+use holdfast_replica::protocol::SCRUB;
+use holdfast_wire::id::GroupId;
+use holdfast_wire::scrub::{ScrubCommand, ScrubState};
+use holdfast_wire::seam::Seams;
+use holdfast_wire::split::SplitRequest;
+use tokio::sync::oneshot;
+use tokio::time::sleep;
+
+use super::JobContext;
+use crate::rng::Rng;
+use crate::sim::cluster::{ClusterAccess, name};
+use crate::sim::plan::{Kind, Setting};
+
+/// How many splits [`Kind::Surge`] requests at once.
+const SURGE_SPLITS: usize = 3;
+/// Each backup costs the CPU time of a restore.
+const BACKUPS_MAX: u64 = 2;
+const SCRUB_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// A backup that has reported success.
+pub struct Backup {
+    pub restore: RestoreConfig,
+    /// The true times between which it was taken, in Unix milliseconds.
+    pub span_ms: Range<u64>,
+    /// The number of objects that the archive had at its start.
+    pub archived: usize,
+}
+
+/// The location of a run's backups, which share their blobs.
+#[derive(Clone)]
+pub(super) struct BackupLocation {
+    pub files: Arc<SimulatedFiles>,
+    pub seams: Seams,
+}
+
+impl JobContext {
+    /// Requests one split after the other, or several at once.
+    pub(super) async fn keep_splitting(&self, mut rng: Rng) {
+        sleep(Duration::from_millis(rng.below(self.plan[Setting::SplitMs].min(4000)))).await;
+        while !self.is_ending() {
+            let position = rng.next_u64() as usize;
+            let shards = self.with_cluster(move |site| shards_to_split(site, position)).await;
+            join_all(shards.iter().map(|shard| self.split(*shard))).await;
+
+            if let count @ 2.. = self.with_cluster(|site| site.cluster.splits_under_way()).await {
+                self.note(format!("{count} splits are under way at once"));
+            }
+            self.rest(self.plan[Setting::SplitMs] + rng.below(200)).await;
+        }
+    }
+
+    /// `holdfast cluster split`.
+    pub(super) async fn split(&self, shard: GroupId) {
+        match plan::split(&self.admin, SplitRequest { shard, dry_run: false }).await {
+            Ok(split) => self.note(format!("split shard {shard}: shard {} is to begin", split.new)),
+            Err(error) => self.shared.lock().events.push(format!("operator: split shard {shard}: {error}")),
+        }
+    }
+
+    /// `holdfast backup create`.
+    pub(super) async fn back_up(&self) {
+        {
+            let mut shared = self.shared.lock();
+            if shared.backups_begun >= BACKUPS_MAX {
+                return;
+            }
+            shared.backups_begun += 1;
+        }
+        self.note("backup: begins".to_owned());
+        let BackupLocation { files, seams } = self.location.clone();
+        let began_ms = seams.clock.unix_millis();
+        let archived = self.archive.acknowledged();
+
+        let (done, outcome) = oneshot::channel();
+        let arguments = (self.admin.clone(), files.clone(), seams.clone());
+        self.with_cluster(move |site| {
+            let created = backup_simulation::create(arguments.0, arguments.1, arguments.2);
+            site.cluster.clients.spawn_local(async move { drop(done.send(created.await)) });
+        })
+        .await;
+        self.shared.lock().waits.insert("backup".to_owned(), "it has not ended".to_owned());
+        let outcome = outcome.await.expect("the clients' host is never killed");
+        self.conclude("backup", &format!("{outcome:?}"));
+
+        let mut shared = self.shared.lock();
+        match outcome.ok().filter(|created| created.missing_objects == 0) {
+            Some(created) => shared.backups.push(Backup {
+                restore: backup_simulation::restore_config(&created.name, files, &seams),
+                span_ms: began_ms..seams.clock.unix_millis(),
+                archived,
+            }),
+            None => shared.backups_begun -= 1,
+        }
+    }
+
+    /// `holdfast cluster erasure off`, and later `on`, which is refused if the cluster has shrunk in between.
+    pub(super) async fn toggle_erasure(&self, mut rng: Rng) -> Result<(), String> {
+        if self.plan.has(Kind::Erasure) {
+            self.switch(false).await?;
+            self.rest(rng.below(4000)).await;
+            let _ = self.switch(true).await;
+        }
+        Ok(())
+    }
+
+    /// `holdfast scrub start --wait`, which must repair the damage that nothing else has met.
+    pub(super) async fn scrub(&self) {
+        self.await_cluster("splits", |site| site.cluster.split_step().map(|_| "one is under way".to_owned())).await;
+        self.await_cluster("catching up", lagging_voter).await;
+        let nodes = self.with_cluster(|site| site.staying()).await;
+        join_all(nodes.into_iter().map(|(_, node)| async move {
+            let subject = &format!("scrub of node {node}");
+            // A scrub that is running may have passed a file before its damage.
+            for mut command in [ScrubCommand::Status, ScrubCommand::Start] {
+                loop {
+                    match self.admin.call(node, SCRUB, &command, SCRUB_TIMEOUT).await {
+                        Ok(ScrubState { running: None, .. }) => break,
+                        Ok(_) => command = ScrubCommand::Status,
+                        Err(_) => {}
+                    }
+                    self.wait(subject, "it has not finished").await;
+                }
+            }
+            self.conclude(subject, "finished");
+        }))
+        .await;
+    }
+}
+
+/// None while a split is under way. `position` selects among equals.
+fn shards_to_split(site: &ClusterAccess<'_>, position: usize) -> Vec<GroupId> {
+    let plan = &site.cluster.plan;
+    let sizes = site.cluster.shards();
+    let mut shards: Vec<GroupId> = sizes.keys().rev().copied().collect();
+    if site.cluster.split_step().is_some() || shards.is_empty() || shards.len() as u64 >= plan[Setting::ShardsMax] {
+        return Vec::new();
+    }
+
+    if plan.has(Kind::Directory) {
+        shards.sort_by_key(|shard| std::cmp::Reverse(sizes[shard].1));
+    } else if !plan.has(Kind::Cascade) {
+        shards.rotate_left(position % sizes.len());
+    }
+    shards.truncate(if plan.has(Kind::Surge) { SURGE_SPLITS } else { 1 });
+    shards
+}
+
+/// A scrub reads only the blobs that its node's index has.
+fn lagging_voter(site: &ClusterAccess<'_>) -> Option<String> {
+    for (at, id) in site.staying() {
+        let node = site.cluster.machines[at].node.lock();
+        for (group, shard) in site.custody.groups.iter().filter(|(_, shard)| shard.is_voter(id)) {
+            let known = node.as_ref().and_then(|node| node.named_blobs(*group).ok()).unwrap_or_default();
+            let mut damaged = shard.blobs.keys().filter(|blob| site.cluster.decayed.contains(blob));
+            if damaged.any(|blob| known.iter().all(|(other, _)| other != blob)) {
+                return Some(format!("{} lags in group {group}", name(at)));
+            }
+        }
+    }
+    None
+}
