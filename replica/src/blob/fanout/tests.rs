@@ -275,7 +275,10 @@ async fn copies_with_different_bad_blocks_repair_each_other() {
         blocks.iter().for_each(|block| file.write_all_at(b"rot", block * 65_536 + 9).unwrap());
     }
     let repair = |targets| rebuild::repair(&three.own.store, &three.client, targets, GROUP, ID);
-    assert!(matches!(repair(&targets[1..]).await, Err(FetchError::NoGoodBlock(15))));
+    assert!(
+        matches!(repair(&targets[1..]).await, Err(FetchError::Holder(CallError::NotHeld))),
+        "block 15 is bad in both"
+    );
     assert_eq!(
         read(&three.own.store, ID, 65_536..131_072).await.unwrap(),
         data[65_536..131_072],
