@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::Custody;
 use crate::blob::{BlobForm, HeldBlob};
 use crate::group::quorum::{self, is_quorum};
-use crate::protocol::{BlobQuery, HOLDS, HOLDS_FORM, PULL};
+use crate::protocol::{BlobQuery, HOLDS_FORM, PULL};
 
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// Busy disks lengthen a count up to this time, which the pin of the first holder outlasts.
@@ -22,7 +22,7 @@ const HEDGE_AFTER: Duration = Duration::from_millis(20);
 /// How long to wait for the other wanted nodes once a majority has confirmed.
 const GRACE: Duration = Duration::from_millis(300);
 
-/// Handles [`HOLDS`]. The blob is pinned, because the leader is about to rely on the response.
+/// The length of this node's copy. The blob is pinned, because the leader is about to rely on the response.
 pub async fn holds(custody: &Custody, BlobQuery { group, blob }: BlobQuery) -> Result<Option<u64>, CallError> {
     if !custody.blobs.pin(group, blob) {
         return Ok(None);
@@ -32,7 +32,8 @@ pub async fn holds(custody: &Custody, BlobQuery { group, blob }: BlobQuery) -> R
 
 /// The length of a node's copy; `None` if it has none or does not answer.
 pub async fn held_by(custody: &Custody, node: NodeId, blob: BlobQuery, within: Duration) -> Option<u64> {
-    custody.member.call(node, HOLDS, &blob, within).await.ok().flatten()
+    let held = custody.member.call(node, HOLDS_FORM, &blob, within).await.ok().flatten()?;
+    (held.form == BlobForm::Copy).then_some(held.len)
 }
 
 /// Handles [`HOLDS_FORM`]. The blob is pinned, as for [`holds`].
@@ -83,7 +84,7 @@ pub struct HolderCount {
 
 /// Finds the nodes that have the blob on disk. Queries a quorum of `sets` and all of `wanted`, and
 /// other voters only if that does not yield a quorum of copies. An unresponsive node causes only a short delay.
-/// Fragments are asked for only if the shard is `seated`.
+/// Fragments count only if the shard is `seated`.
 pub async fn count(
     custody: &Custody,
     blob: BlobQuery,
@@ -95,11 +96,8 @@ pub async fn count(
     let timeout = custody.member.view().with_queue_time(blob.group, TIMEOUT).min(TIMEOUT_MAX);
     let within = deadline.saturating_duration_since(Instant::now()).min(timeout);
     let ask = |node: NodeId| async move {
-        let held = match seated {
-            true => custody.member.call(node, HOLDS_FORM, &blob, within).await,
-            false => Ok(held_by(custody, node, blob, within).await.map(|len| HeldBlob { len, form: BlobForm::Copy })),
-        };
-        (node, held)
+        let response = custody.member.call(node, HOLDS_FORM, &blob, within).await;
+        (node, response.map(|held| held.filter(|held| seated || held.form == BlobForm::Copy)))
     };
     let mut spare: Vec<NodeId> =
         sets.iter().flatten().collect::<BTreeSet<_>>().into_iter().copied().map(NodeId).collect();

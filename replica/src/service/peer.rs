@@ -127,6 +127,8 @@ fn serve_transfers(routes: &mut Routes<Handler>) {
 }
 
 fn serve_custody(routes: &mut Routes<Handler>) {
+    // For `HOLDS`, which only release 0.3.0 sends.
+    holdfast_wire::needed_for_protocol!(5);
     routes.serve(HOLDS, |node, query| async move { holders::holds(&node.custody, query).await });
     routes.serve(HOLDS_FORM, |node, query| async move { holders::holds_form(&node.custody, query).await });
     routes.serve(HOLDS_SHARE, |node, query| async move { share::holds(&node.custody, query).await });
