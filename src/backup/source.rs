@@ -37,7 +37,7 @@ pub async fn blob(cluster: &Cluster, group: GroupId, blob: BlobId, first: usize)
     }
 }
 
-/// The first response of a member to [`BLOB_LOSS`]. Members of earlier releases give none.
+/// The first response of a member to [`BLOB_LOSS`].
 pub(super) async fn blob_loss(cluster: &Cluster, group: GroupId, blob: BlobId, first: usize) -> Option<bool> {
     let deadline = Instant::now() + LOSS_TIMEOUT;
     for member in members(&cluster.router.membership().view(), group, first) {

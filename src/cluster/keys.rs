@@ -102,7 +102,7 @@ impl Cluster {
         GatewayKeys { reports: reports.into_iter().map(|(report, _)| report).collect(), complete }
     }
 
-    /// Collects the reports with their workers. Voters of an older release contribute none.
+    /// Collects the reports with their workers.
     pub async fn gateway_workers(&self) -> FoundReports {
         self.find_reports(GATEWAY_WORKERS).await
     }

@@ -194,6 +194,7 @@ impl Stream for BodyAttempt {
 impl RouterCore {
     /// Release 0.3.0 samples files as if IDs were uniform, so they stay random while a node may run it.
     fn new_blob_id(&self, view: &MembershipView) -> BlobId {
+        holdfast_wire::needed_for_protocol!(5);
         let random = self.seams.random.next_u128();
         if view.has_format(TIMED_BLOBS_FORMAT) {
             BlobId::timed(self.seams.clock.unix_millis(), random)

@@ -211,7 +211,6 @@ pub async fn on_all_nodes(cluster: &Cluster, order: ScrubCommand) -> Result<Vec<
         let state: Result<ScrubState, CallError> = cluster.call(info.id, SCRUB, &order, READ_TIMEOUT).await;
         let (reached, ScrubState { running, last }) = (state.is_ok(), state.unwrap_or_default());
         let ScrubState { running, last } = ScrubState::new(running, last);
-        // A node of an older release does not know the path.
         let lost: Vec<String> = match reached {
             true => cluster.call(info.id, SCRUB_LOST, &(), READ_TIMEOUT).await.unwrap_or_default(),
             false => Vec::new(),
