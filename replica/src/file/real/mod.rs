@@ -1,13 +1,16 @@
 //! The operating system's files.
 #![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "this is the file seam")]
 
+mod handle;
+
 use std::fs;
 use std::io;
-use std::os::unix::fs::{FileExt, MetadataExt};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
+pub use self::handle::await_writeback;
 use super::exhaustion::{self, SystemResource};
 use super::{DirEntry, DiskSpace, File, FileStat, Files, Lane, OpenMode};
 
@@ -221,11 +224,6 @@ fn is_mount_root(_: &Path) -> bool {
 #[cfg(target_os = "linux")]
 const BACKGROUND_NICE: i32 = 10;
 
-/// The kernel cuts a hint to the larger of a handle's read-ahead and the device's largest request. This is twice the
-/// default read-ahead.
-#[cfg(target_os = "linux")]
-const HINT_BYTES: usize = 256 << 10;
-
 /// Inodes that are left to the log and the index, but never more than a twentieth of all.
 const INODE_RESERVE: u64 = 4096;
 
@@ -246,181 +244,9 @@ fn refuses_a_file(directory: &Path) -> bool {
     created.is_err_and(|error| error == rustix::io::Errno::NOSPC)
 }
 
-/// A `len` of 0 reaches to the end of the file.
-#[cfg(target_os = "linux")]
-fn sync_file_range(file: &fs::File, offset: u64, len: u64, flags: libc::c_uint) -> io::Result<()> {
-    use std::os::fd::AsRawFd;
-    let signed = |number: u64| i64::try_from(number).map_err(|_| io::Error::from(io::ErrorKind::InvalidInput));
-    // SAFETY: the call takes a descriptor, which `file` keeps open, and three numbers; it touches no memory of ours.
-    match unsafe { libc::sync_file_range(file.as_raw_fd(), signed(offset)?, signed(len)?, flags) } {
-        0 => Ok(()),
-        _ => Err(io::Error::last_os_error()),
-    }
-}
-
-/// For a call that only prepares a sync. Some sandboxes lack it, such as gVisor, and the sync then does all the work.
-#[cfg(target_os = "linux")]
-fn unsupported_is_fine(result: io::Result<()>) -> io::Result<()> {
-    match result {
-        Err(error) if matches!(error.raw_os_error(), Some(libc::ENOSYS | libc::EOPNOTSUPP)) => Ok(()),
-        result => result,
-    }
-}
-
-/// Waits for the writeback that was [started](File::start_writeback). It gives no durability guarantee.
-pub fn await_writeback(file: &fs::File) -> io::Result<()> {
-    #[cfg(target_os = "linux")]
-    return unsupported_is_fine(sync_file_range(file, 0, 0, libc::SYNC_FILE_RANGE_WAIT_BEFORE));
-    #[cfg(not(target_os = "linux"))]
-    return file.start_writeback(0, 0);
-}
-
-impl File for fs::File {
-    fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
-        FileExt::read_at(self, buffer, offset)
-    }
-
-    #[cfg(target_os = "linux")]
-    fn read_cached_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
-        use rustix::io::{Errno, ReadWriteFlags, preadv2};
-        let read = preadv2(self, &mut [io::IoSliceMut::new(buffer)], offset, ReadWriteFlags::NOWAIT);
-        if read == Err(Errno::OPNOTSUPP) {
-            ALWAYS_WAITS.get_or_init(|| ());
-        }
-        if read? == buffer.len() { Ok(()) } else { Err(io::ErrorKind::WouldBlock.into()) }
-    }
-
-    #[cfg(target_os = "linux")]
-    fn read_direct_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
-        match super::direct::read_exact_at(self, buffer, offset) {
-            // The file system refuses direct reads.
-            Err(error) if matches!(error.raw_os_error(), Some(libc::EINVAL | libc::EOPNOTSUPP)) => {
-                self.forget_cached()?;
-                FileExt::read_exact_at(self, buffer, offset)
-            }
-            read => read,
-        }
-    }
-
-    #[cfg(target_os = "linux")]
-    fn read_ahead(&self, offset: u64, len: u64) -> io::Result<()> {
-        use rustix::fs::{Advice, fadvise};
-        // This doubles the handle's read-ahead.
-        fadvise(self, 0, None, Advice::Sequential)?;
-
-        // Each hint asks for all the rest, so that the device gets requests as large as it takes.
-        let end = offset.saturating_add(len);
-        for start in (offset..end).step_by(HINT_BYTES) {
-            fadvise(self, start, std::num::NonZeroU64::new(end - start), Advice::WillNeed)?;
-        }
-        Ok(())
-    }
-
-    fn write_all_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
-        FileExt::write_all_at(self, bytes, offset)
-    }
-
-    #[cfg(target_os = "linux")]
-    fn write_direct_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
-        use rustix::fs::{OFlags, fcntl_setfl};
-        // Some file systems reject the flag, and others reject the write.
-        let written = match fcntl_setfl(self, OFlags::DIRECT) {
-            Ok(()) => FileExt::write_all_at(self, bytes, offset),
-            Err(_) => return FileExt::write_all_at(self, bytes, offset),
-        };
-        fcntl_setfl(self, OFlags::empty())?;
-        match written {
-            Err(error) if error.raw_os_error() == Some(libc::EINVAL) => FileExt::write_all_at(self, bytes, offset),
-            written => written,
-        }
-    }
-
-    #[cfg(target_os = "linux")]
-    fn write_runs_at(&self, runs: &[&[u8]], offset: u64) -> io::Result<()> {
-        use rustix::fs::{OFlags, fcntl_setfl};
-        use rustix::io::{Errno, pwritev};
-        if fcntl_setfl(self, OFlags::DIRECT).is_ok() {
-            let slices: Vec<_> = runs.iter().map(|run| io::IoSlice::new(run)).collect();
-            let written = pwritev(self, &slices, offset);
-            fcntl_setfl(self, OFlags::empty())?;
-            match written {
-                Ok(count) if count == runs.iter().map(|run| run.len()).sum::<usize>() => return Ok(()),
-                Ok(_) | Err(Errno::INVAL | Errno::INTR) => {}
-                Err(error) => return Err(error.into()),
-            }
-        }
-        super::write_each(self, runs, offset)
-    }
-
-    fn sync_data(&self) -> io::Result<()> {
-        fs::File::sync_data(self).map_err(failed_sync)
-    }
-
-    #[cfg(target_os = "linux")]
-    fn start_writeback(&self, offset: u64, len: u64) -> io::Result<()> {
-        unsupported_is_fine(sync_file_range(self, offset, len, libc::SYNC_FILE_RANGE_WRITE))
-    }
-
-    fn await_writeback(&self) -> io::Result<()> {
-        await_writeback(self)
-    }
-
-    #[cfg(target_os = "linux")]
-    fn forget_cached(&self) -> io::Result<()> {
-        // Unlike `fdatasync`, this costs nothing if no page is dirty.
-        let flags = libc::SYNC_FILE_RANGE_WAIT_BEFORE | libc::SYNC_FILE_RANGE_WRITE | libc::SYNC_FILE_RANGE_WAIT_AFTER;
-        match sync_file_range(self, 0, 0, flags) {
-            Err(error) if error.kind() == io::ErrorKind::Unsupported => fs::File::sync_data(self)?,
-            written => written?,
-        }
-        Ok(rustix::fs::fadvise(self, 0, None, rustix::fs::Advice::DontNeed)?)
-    }
-
-    #[cfg(target_os = "linux")]
-    fn allocate(&self, len: u64) -> io::Result<()> {
-        Ok(rustix::io::retry_on_intr(|| rustix::fs::fallocate(self, rustix::fs::FallocateFlags::empty(), 0, len))?)
-    }
-
-    #[cfg(target_os = "linux")]
-    fn reserve(&self, offset: u64, len: u64) -> io::Result<()> {
-        use rustix::fs::{FallocateFlags, fallocate};
-        use rustix::io::{Errno, retry_on_intr};
-        match retry_on_intr(|| fallocate(self, FallocateFlags::KEEP_SIZE, offset, len)) {
-            // Some file systems refuse the flag as invalid, and all refuse an empty range.
-            Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => Ok(()),
-            reserved => Ok(reserved?),
-        }
-    }
-
-    fn position(&self) -> io::Result<u64> {
-        #[cfg(target_os = "linux")]
-        if let Some(offset) = super::extent::first_offset(self) {
-            return Ok(offset);
-        }
-        Ok(self.metadata()?.ino())
-    }
-
-    fn set_len(&self, len: u64) -> io::Result<()> {
-        fs::File::set_len(self, len)
-    }
-
-    fn len(&self) -> io::Result<u64> {
-        Ok(self.metadata()?.len())
-    }
-
-    fn has_name(&self, path: &Path) -> io::Result<bool> {
-        let own = self.metadata()?;
-        match fs::metadata(path) {
-            Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(false),
-            named => named.map(|named| named.dev() == own.dev() && named.ino() == own.ino()),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::file::ALIGNED;
 
     #[cfg(target_os = "linux")]
     #[test]
@@ -435,70 +261,5 @@ mod tests {
     fn the_smaller_free_share_of_bytes_and_inodes_counts() {
         let free = |inodes| within_inodes(DiskSpace { total: 1 << 50, free: 1 << 49 }, inodes, 1 << 30).free;
         assert_eq!([u64::MAX, 3 << 28, 1 << 27, INODE_RESERVE - 1].map(free), [1 << 49, 1 << 49, 1 << 47, 0]);
-    }
-
-    #[test]
-    fn an_open_file_loses_its_name_with_its_directory_and_to_another_file() {
-        let top = tempfile::tempdir().unwrap();
-        let dir = top.path().join("log");
-        let path = dir.join("a");
-        let create = || RealFiles.create_dir(&dir).and_then(|()| RealFiles.open(&path, OpenMode::Create)).unwrap();
-        let file = create();
-        assert!(file.has_name(&path).unwrap());
-
-        fs::rename(&dir, top.path().join("moved")).unwrap();
-        assert!(!file.has_name(&path).unwrap());
-
-        create();
-        assert!(!file.has_name(&path).unwrap());
-    }
-
-    #[test]
-    fn hints_and_reservations_change_neither_length_nor_bytes() {
-        let dir = tempfile::tempdir().unwrap();
-        let file = RealFiles.open(&dir.path().join("a"), OpenMode::Create).unwrap();
-        file.reserve(0, 0).unwrap();
-        file.reserve(0, 1 << 20).unwrap();
-        file.write_all_at(b"bytes", 0).unwrap();
-        file.read_ahead(0, 1 << 20).unwrap();
-        assert_eq!(RealFiles.read_whole(&dir.path().join("a")).unwrap(), b"bytes");
-    }
-
-    #[cfg(target_os = "linux")]
-    #[test]
-    fn a_missing_writeback_call_is_not_a_failed_sync() {
-        let passes = |code: i32| unsupported_is_fine(Err(io::Error::from_raw_os_error(code))).is_ok();
-        assert!([libc::ENOSYS, libc::EOPNOTSUPP].into_iter().all(passes));
-        assert!(![libc::EIO, libc::ENOSPC, libc::ENOMEM].into_iter().any(passes));
-    }
-
-    #[test]
-    fn two_files_have_different_positions() {
-        let dir = tempfile::tempdir().unwrap();
-        let [one, other] = ["a", "b"].map(|name| {
-            let file = RealFiles.open(&dir.path().join(name), OpenMode::Create).unwrap();
-            file.write_all_at(&name.as_bytes().repeat(16 * ALIGNED), 0).unwrap();
-            file.sync_data().unwrap();
-            file.position().unwrap()
-        });
-        assert_ne!(one, other);
-    }
-
-    /// Writes from unaligned memory fall back to the page cache.
-    #[test]
-    fn direct_writes_are_read_back_and_others_follow_them() {
-        let dir = tempfile::tempdir().unwrap();
-        let file = RealFiles.open(&dir.path().join("a"), OpenMode::Create).unwrap();
-        let memory: Vec<u8> = (0..4 * ALIGNED).map(|n| (n / 7) as u8).collect();
-        let start = memory.as_ptr().align_offset(ALIGNED);
-        let (aligned, askew) = (&memory[start..][..2 * ALIGNED], &memory[start + 1..][..ALIGNED]);
-        file.write_direct_at(aligned, 0).unwrap();
-        file.write_direct_at(askew, 2 * ALIGNED as u64).unwrap();
-        file.write_all_at(b"the end", 3 * ALIGNED as u64).unwrap();
-        file.sync_data().unwrap();
-        let mut read = vec![0; 3 * ALIGNED + 7];
-        file.read_exact_at(&mut read, 0).unwrap();
-        assert!(read == [aligned, askew, b"the end"].concat());
-        assert_eq!(file.len().unwrap(), read.len() as u64);
     }
 }
