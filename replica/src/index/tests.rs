@@ -1,7 +1,13 @@
 //! Tests of the whole index, on both engines.
 
-use holdfast_wire::object::{NewBody, PieceSource};
-use holdfast_wire::request::ListFrom;
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::heartbeat::Layout;
+use holdfast_wire::id::{BlobId, BucketId, BucketName, ClusterId, Epoch, UploadId};
+use holdfast_wire::object::{NewBody, Object, Part, PieceSource, Upload};
+use holdfast_wire::placement::HashRange;
+use holdfast_wire::remote::Remotes;
+use holdfast_wire::request::{ListFrom, ListObjects, ListVersions};
+use holdfast_wire::split::Split;
 
 use super::command::{Command, Envelope};
 use super::engine::MemoryEngine;

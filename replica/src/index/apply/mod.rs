@@ -18,6 +18,7 @@ mod lock;
 mod migration;
 mod multipart;
 mod newer;
+mod nodes;
 mod object;
 pub(super) mod offline;
 mod overlay;
@@ -46,7 +47,7 @@ use holdfast_wire::replication::Era;
 use holdfast_wire::request::{Refusal, Write, WriteOutcome};
 pub use lifecycle::{due as due_of, in_force as rules_in_force};
 pub use multipart::PART_MIN;
-pub use root::add_node;
+pub use nodes::add_node;
 pub use split::split_obstacle;
 pub use undelete::{BATCH_SIZE, len as kept_len};
 
