@@ -10,7 +10,7 @@ use super::model::run;
 use super::{DIR, append, entry, open, small};
 use crate::file::{Files, PowerCut, SimulatedFiles};
 use crate::log::record::{BLOCK, HEADER, RecordHeader};
-use crate::log::{Corruption, LogEntry, LogError};
+use crate::log::{Corruption, LogEntry, LogError, newest};
 
 /// The last of them does not start a segment, which would prove that it was synced.
 const ENTRIES: u64 = 13;
@@ -101,6 +101,31 @@ fn the_last_batch_alone_may_be_cut() {
             let zeroed = after(&files, &path, |bytes| bytes[offset as usize..].fill(0)).await.unwrap();
             assert!(zeroed as u64 >= ENTRIES - 1, "zeroed from {offset}");
         }
+    });
+}
+
+/// Without the rotten batch, the torn one has the number that the first batch after a restart would have.
+#[test]
+fn a_torn_start_of_a_segment_does_not_hide_rot_in_the_batch_before_it() {
+    run(async {
+        let files = written(false).await;
+        let batches = batches(&files);
+        let last_start = batches.iter().rposition(|(_, from, _)| *from == 0).unwrap();
+        let (torn_path, _, torn_end) = &batches[last_start];
+        let (rotten_path, _, rotten_end) = &batches[last_start - 1];
+
+        // The power failed during the first batch of the last segment, so that segment was not yet named the newest.
+        let tear = |bytes: &mut Vec<u8>| {
+            bytes[*torn_end as usize - 1] ^= 1;
+            bytes[*torn_end as usize..].fill(0);
+        };
+        files.corrupt(torn_path, tear).unwrap();
+        let generation = newest::read(&files, Path::new(DIR)).unwrap().unwrap();
+        newest::record(&files, Path::new(DIR), generation - 1).unwrap();
+        after(&files, rotten_path, |_| {}).await.expect("a torn batch alone is not corruption");
+
+        let outcome = after(&files, rotten_path, |bytes| bytes[*rotten_end as usize - 1] ^= 1).await;
+        assert!(matches!(outcome, Err(LogError::Corrupt { what: Corruption::Damaged, .. })), "{outcome:?}");
     });
 }
 
