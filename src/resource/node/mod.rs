@@ -254,12 +254,14 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_node_whose_data_is_given_up_is_not_removed_until_its_groups_confirm_it() {
-        let (net, mut view) = (MemoryNet::default(), healthy());
+        let net = MemoryNet::default();
+        let mut view = healthy();
         view.layout.nodes[0].address = "n1:1".to_owned();
         view.heartbeats[0].0.node = view.layout.nodes[0].clone();
         let seams = Seams { net: net.host("n1"), ..Seams::real() };
         let listener = seams.net.listen("n1:1").await.unwrap();
-        let (leader, mut server) = (Arc::new(RootLeader), JoinSet::new());
+        let leader = Arc::new(RootLeader);
+        let mut server = JoinSet::new();
         server.spawn(serve(listener, seams, ClusterSecret::new(""), leader.clone(), leader, CancellationToken::new()));
 
         let progress = removed(&cluster_on(&net, Some(view)), 4, true).await;

@@ -94,7 +94,8 @@ impl LogWriter {
 
         // A killed process may have left its last batch or a segment's name unsynced. Nothing may follow them before
         // they are durable, or a power cut could leave a torn batch in the middle of the log.
-        let (inherited, log) = (last.clone(), shared.clone());
+        let inherited = last.clone();
+        let log = shared.clone();
         lane.run(move || {
             inherited.iter().try_for_each(|segment| segment.direct.sync_data())?;
             log.files.sync_dir(&log.dir)
