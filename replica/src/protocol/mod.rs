@@ -93,9 +93,9 @@ pub const NEXT_NODE_ID: Endpoint<(), NodeId> = Endpoint::since(6, "/next-node-id
 
 // The custody of blobs.
 
-/// Returns the length of the node's copy.
+/// Returns the length of the node's copy. Only release 0.3.0 sends it.
 pub const HOLDS: Endpoint<BlobQuery, Option<u64>> = Endpoint::since(1, "/blob/holds");
-/// As [`HOLDS`] for shards that have seats. Returns a copy or a fragment.
+/// Returns the length and the form of the node's file.
 pub const HOLDS_FORM: Endpoint<BlobQuery, Option<HeldBlob>> = Endpoint::since(3, "/blob/holds-form");
 /// Returns whether a member has its share of a referenced blob on disk.
 pub const HOLDS_SHARE: Endpoint<BlobQuery, bool> = Endpoint::since(3, "/blob/share");
