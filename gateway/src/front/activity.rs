@@ -55,6 +55,8 @@ pub struct ConnectionActivity {
     behind: AtomicU64,
     /// Whether an upload is waiting for bytes.
     awaits_body: AtomicBool,
+    /// The least that remains of the body of an HTTP/1.1 request, in bytes.
+    expected_bytes: AtomicU64,
     /// Notified when the connection has to make room for others.
     pub shed: Notify,
 }
@@ -92,6 +94,7 @@ impl ConnectionActivity {
             moved: AtomicU64::new(0),
             behind: AtomicU64::new(0),
             awaits_body: AtomicBool::new(false),
+            expected_bytes: AtomicU64::new(0),
             shed: Notify::new(),
         }
     }
@@ -198,6 +201,15 @@ impl ConnectionActivity {
         if !self.awaits_body.swap(waits, Ordering::Relaxed) && waits {
             self.moved.store(self.now(), Ordering::Relaxed);
         }
+    }
+
+    /// Records that the client will send at least this much before it waits for a response.
+    pub fn expect_bytes(&self, bytes: u64) {
+        self.expected_bytes.store(bytes, Ordering::Relaxed);
+    }
+
+    pub fn expected_bytes(&self) -> u64 {
+        self.expected_bytes.load(Ordering::Relaxed)
     }
 
     /// Records a write to the socket; `None` if it would block.

@@ -40,6 +40,8 @@ pub struct LimitedBody<B = Incoming> {
     pace: ThroughputMeter,
     max_bytes: usize,
     received: u64,
+    /// The length that the client has announced, without any framing.
+    announced: u64,
 }
 
 impl<B> LimitedBody<B> {
@@ -47,7 +49,13 @@ impl<B> LimitedBody<B> {
         let limits = &client.shared.config.limits;
         let pace = ThroughputMeter::new(limits.upload_timeout, limits.min_body_rate);
         let max_bytes = max_bytes.unwrap_or(usize::MAX);
-        Self { inner, client, admission, queued: None, pacer: None, pace, max_bytes, received: 0 }
+        Self { inner, client, admission, queued: None, pacer: None, pace, max_bytes, received: 0, announced: 0 }
+    }
+
+    /// Lets the socket collect a long body in batches. That is only for HTTP/1.1, which has no flow control of its own.
+    pub fn announcing(mut self, len: u64) -> Self {
+        self.announced = if self.client.backlog.is_none() { len } else { 0 };
+        self
     }
 
     /// The bytes that have been received, and wait for a turn or for the tenant's bandwidth.
@@ -83,6 +91,7 @@ impl<B: Body<Data = Bytes, Error = hyper::Error> + Unpin> LimitedBody<B> {
             None => inner.poll_frame(cx),
         };
         self.client.pulse.await_body(polled.is_pending());
+        self.client.pulse.expect_bytes(self.announced.saturating_sub(self.received));
         let frame = match polled {
             Poll::Pending if self.pace.is_too_slow(cx) => return Poll::Ready(Some(Err(BodyError::TooSlow))),
             Poll::Pending => return Poll::Pending,
@@ -98,6 +107,7 @@ impl<B: Body<Data = Bytes, Error = hyper::Error> + Unpin> LimitedBody<B> {
             admission.received(bytes);
         }
         self.received += bytes;
+        self.client.pulse.expect_bytes(self.announced.saturating_sub(self.received));
 
         let is_too_large = self.received > self.max_bytes as u64;
         Poll::Ready(Some(if is_too_large { Err(BodyError::TooLarge(self.max_bytes)) } else { Ok(frame) }))
@@ -107,6 +117,7 @@ impl<B: Body<Data = Bytes, Error = hyper::Error> + Unpin> LimitedBody<B> {
 impl<B> Drop for LimitedBody<B> {
     fn drop(&mut self) {
         self.client.pulse.await_body(false);
+        self.client.pulse.expect_bytes(0);
         if let Some(backlog) = &self.client.backlog {
             backlog.close();
         }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use holdfast_gateway_protocol::refusal::RefusalCause;
-use holdfast_wire::seam::{Accepted, Connection};
+use holdfast_wire::seam::{Accepted, Connection, expecting};
 use http_body::Body as _;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
@@ -220,7 +220,7 @@ impl AsyncRead for MonitoredSocket {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         ready!(self.backlog.poll_room(cx));
         let before = buffer.filled().len();
-        ready!(Pin::new(&mut self.stream).poll_read(cx, buffer))?;
+        ready!(expecting(self.pulse.expected_bytes(), || Pin::new(&mut self.stream).poll_read(cx, buffer)))?;
 
         self.backlog.received(&buffer.filled()[before..]);
         if self.pulse.bytes_came(buffer.filled().len() - before) {

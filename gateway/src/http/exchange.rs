@@ -12,7 +12,7 @@ use holdfast_gateway_protocol::operation::Operation;
 use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use holdfast_wire::seam::scheduler;
 use http::request::Parts;
-use http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode, Version, header};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, Version, header};
 use http_body::Body as _;
 use hyper::body::Incoming;
 
@@ -106,7 +106,9 @@ pub async fn answer(
                 call.entrance = Some(admission.clone());
                 let call = completion.call.insert(Arc::new(call)).clone();
                 let upload = incoming.map(|incoming| {
+                    let announced = least_length(&incoming, &parts.headers);
                     let body = LimitedBody::new(incoming, client.clone(), Some(admission.clone()), max_bytes);
+                    let body = body.announcing(announced);
                     let (upload, body_report) = RequestBody::new(body, max_bytes, claim);
                     report = Some(body_report);
                     upload
@@ -242,6 +244,12 @@ fn inspect(
 /// The most that a body can have, in bytes. Over HTTP/2, a body needs no header that announces it.
 fn max_length(body: &Incoming, max_bytes: Option<usize>) -> u64 {
     body.size_hint().exact().or(max_bytes.map(|bytes| bytes as u64)).unwrap_or(u64::MAX)
+}
+
+/// The least that a body has, in bytes. Over TLS, the AWS SDKs announce only the length without their framing.
+fn least_length(body: &Incoming, headers: &HeaderMap) -> u64 {
+    let decoded = || headers.get("x-amz-decoded-content-length")?.to_str().ok()?.parse().ok();
+    body.size_hint().exact().or_else(decoded).unwrap_or(0)
 }
 
 /// Adds the headers that every response has.

@@ -5,6 +5,7 @@
 
 mod clock;
 mod gated;
+mod low_water;
 mod memory;
 mod net;
 mod random;
@@ -20,6 +21,7 @@ use crate::transport::AddressBook;
 
 pub use clock::{Clock, SystemClock, TimeBounds};
 pub use gated::NetGate;
+pub use low_water::expecting;
 pub use memory::MemoryNet;
 pub use net::{Accepted, Connection, Listener, Net, OutsideNet, TcpNet, is_outside, local_ip_towards};
 pub use random::{OsRandom, Random};

@@ -13,6 +13,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
+use super::low_water::LowWaterMark;
+
 /// After being blocked for this long, a writer that polls again writes into whatever buffer space is free.
 const WRITE_WAIT_MAX: Duration = Duration::from_millis(100);
 
@@ -21,11 +23,12 @@ const WRITE_WAIT_MAX: Duration = Duration::from_millis(100);
 pub(super) struct SlowReaderSocket {
     stream: TcpStream,
     blocked_since: Option<Instant>,
+    low_water: LowWaterMark,
 }
 
 impl SlowReaderSocket {
     pub fn new(stream: TcpStream) -> Self {
-        Self { stream, blocked_since: None }
+        Self { stream, blocked_since: None, low_water: LowWaterMark::default() }
     }
 
     fn or_what_fits(&mut self, polled: Poll<io::Result<usize>>, bytes: &[IoSlice<'_>]) -> Poll<io::Result<usize>> {
@@ -44,8 +47,9 @@ impl SlowReaderSocket {
 }
 
 impl AsyncRead for SlowReaderSocket {
-    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_read(cx, buffer)
+    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let this = self.get_mut();
+        this.low_water.poll_read(&mut this.stream, cx, buffer)
     }
 }
 
