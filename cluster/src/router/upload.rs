@@ -14,7 +14,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt};
-use holdfast_fragments::progress::{self, NO_LIMIT, POLL_INTERVAL};
+use holdfast_fragments::progress::{self, FALLBACK_MARGIN, NO_LIMIT, POLL_INTERVAL};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::error::CallError;
 use holdfast_wire::format::TIMED_BLOBS_FORMAT;
@@ -264,7 +264,8 @@ impl RouterCore {
             let receiver = route.is_none().then_some(link.node);
             let report =
                 || self.blob_progress(group, blob, len.0.filter(|_| kept.is_sent()).unwrap_or(0), kept.last_step());
-            let stalled = progress::stalled(|| kept.last_step(), || self.upload_delay(group, receiver), report);
+            let delay = || self.upload_delay(group, receiver);
+            let stalled = progress::stalled_with_margin(FALLBACK_MARGIN, || kept.last_step(), delay, report);
             let is_retry = last.is_some();
             let is_futile = || {
                 receiver.is_some_and(|node| self.is_replaced(group, node))

@@ -18,6 +18,9 @@ use crate::protocol::PROGRESS;
 pub const NO_LIMIT: Duration = Duration::from_secs(24 * 3600);
 /// How often waiting work looks at the heartbeats.
 pub const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// How much longer a gateway waits than an upload waits for a follower. Both count from the same step, and the gateway
+/// needs the time for one more query to learn that a fallback has begun.
+pub const FALLBACK_MARGIN: Duration = Duration::from_secs(8);
 
 /// Replaces [`PROGRESS_TIMEOUT`] while a needed node is down. Late heartbeats end no work.
 const DOWN_TIMEOUT: Duration = Duration::from_secs(4);
@@ -102,6 +105,16 @@ pub async fn stalled<F: Future<Output = ProgressReport>>(
     delay: impl Fn() -> Option<Duration>,
     report: impl Fn() -> F,
 ) -> CallError {
+    stalled_with_margin(Duration::ZERO, advanced, delay, report).await
+}
+
+/// Like [`stalled`], but waits longer by `margin` while no needed node is down.
+pub async fn stalled_with_margin<F: Future<Output = ProgressReport>>(
+    margin: Duration,
+    advanced: impl Fn() -> Instant,
+    delay: impl Fn() -> Option<Duration>,
+    report: impl Fn() -> F,
+) -> CallError {
     let mut queried = Instant::now();
     let mut clock = ProgressClock::new(queried);
     let reason = loop {
@@ -124,8 +137,11 @@ pub async fn stalled<F: Future<Output = ProgressReport>>(
             }
         }
 
-        if now >= clock.deadline() {
-            break if clock.down_since.is_some() { "a needed node is down" } else { "the upload stalled" };
+        if clock.down_since.is_some() && now >= clock.deadline() {
+            break "a needed node is down";
+        }
+        if now >= clock.deadline() + margin {
+            break "the upload stalled";
         }
     };
     CallError::Unknown { reason: reason.to_owned() }

@@ -217,7 +217,7 @@ async fn no_more_than_a_mebibyte_is_taken_before_the_leader_takes_any() {
     bench.fleet.node(1).script(|_| ScriptedReply::Never);
     let (result, took) = timed(bench.upload(body)).await;
     assert!(matches!(result, Err(RouteError::SlowDown(_))), "{result:?}");
-    assert_eq!(took.as_secs(), 20);
+    assert_eq!(took.as_secs(), 28);
     assert!((taken.load(Ordering::Relaxed) as usize - 1) * CHUNK <= 1 << 20);
 }
 
@@ -267,7 +267,7 @@ async fn what_cannot_be_sent_again_is_kept_by_nobody() {
 #[tokio::test(start_paused = true)]
 async fn a_leader_that_stops_taking_bytes_ends_the_upload() {
     // A busy leader has its time, unless it or those who must help it are away.
-    for (silent, seconds) in [(&[1][..], 5..6), (&[2, 3], 5..6), (&[2], 20..21), (&[], 20..21)] {
+    for (silent, seconds) in [(&[1][..], 5..6), (&[2, 3], 5..6), (&[2], 28..29), (&[], 28..29)] {
         let bench = bench(1).await;
         bench.fleet.node(1).script(|_| {
             ScriptedReply::Body(Box::new(|body| {
@@ -288,7 +288,7 @@ async fn a_leader_that_stops_taking_bytes_ends_the_upload() {
 
 #[tokio::test(start_paused = true)]
 async fn a_leader_that_takes_all_and_never_answers_does_not_hang_the_client() {
-    for (count, seconds) in [(3, 20..21), (40, 20..21)] {
+    for (count, seconds) in [(3, 28..29), (40, 28..29)] {
         let bench = bench(1).await;
         bench.fleet.node(1).script(|_| {
             ScriptedReply::Body(Box::new(|body| {
@@ -338,7 +338,7 @@ async fn a_long_body_is_announced_and_voters_that_report_no_progress_get_time_to
         ScriptedReply::Body(Box::new(|body| {
             async move {
                 body.stream.count().await;
-                tokio::time::sleep(Duration::from_secs(22)).await;
+                tokio::time::sleep(Duration::from_secs(30)).await;
                 uploaded()
             }
             .boxed()
