@@ -7,7 +7,7 @@ use super::stamp::{BootstrapOffer, Hello};
 
 pub const HELLO: Endpoint<(), Hello> = Endpoint::since(1, "/hello");
 /// The bootstrapping node gives another founder its identity.
-pub(super) const BOOTSTRAP: Endpoint<BootstrapOffer, ()> = Endpoint::since(1, "/found");
+pub const BOOTSTRAP: Endpoint<BootstrapOffer, ()> = Endpoint::since(1, "/found");
 /// The bootstrapping node announces that every node has stored its identity.
-pub(super) const BEGIN: Endpoint<(), ()> = Endpoint::since(1, "/begin");
-pub(super) const RESTORE_PLAN: Endpoint<(), Option<RestorePlan>> = Endpoint::since(4, "/restore/plan");
+pub const BEGIN: Endpoint<(), ()> = Endpoint::since(1, "/begin");
+pub const RESTORE_PLAN: Endpoint<(), Option<RestorePlan>> = Endpoint::since(4, "/restore/plan");

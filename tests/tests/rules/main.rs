@@ -14,6 +14,7 @@ mod fixed_seeds;
 mod formats;
 mod layers;
 mod page_cache;
+mod peer_messages;
 mod policy_differential;
 mod printing;
 mod s3_rules;
