@@ -79,9 +79,13 @@ pub async fn refill(
     if stored.is_some() && !keeps_form {
         form = BlobForm::Copy;
     }
+    let was_damaged = store.is_damaged(id, blob);
     write(custody, claim, form, &seats, sources).await?;
     tracing::debug!(group = %id, %blob, %form, "rebuilt this node's share of a blob");
-    custody.repair.fetched.fetch_add(1, Ordering::Relaxed);
+    // The blob store counts the replacement of a damaged file as a repair.
+    if !was_damaged {
+        custody.repair.fetched.fetch_add(1, Ordering::Relaxed);
+    }
     group.count_fetched(row.len / u64::from(row.k.0));
     Ok(())
 }

@@ -37,6 +37,20 @@ impl CodedStand {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_rotten_fragment_counts_as_one_repair() {
+    let coded = CodedStand::coded(3).await;
+    let host = coded.stand.cluster.host(2);
+    let fetched_before = host.handler.custody.repair.fetched();
+
+    coded.damage(2).await;
+    coded.stand.cluster.until("the fragment is repaired", || host.blobs().stats().repaired == 1).await;
+    sleep(Duration::from_secs(1)).await;
+
+    // A scrub reports the sum of both counters.
+    assert_eq!(host.handler.custody.repair.fetched(), fetched_before);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_dead_voter_is_replaced_and_saves_an_unreachable_blob_when_it_returns() {
     let mut coded = CodedStand::coded(4).await;
     coded.stand.cluster.kill(3);
