@@ -131,7 +131,8 @@ impl Archive {
         writers.extend(self.1.has(Kind::AckAll).then_some((AckMode::All, pause * ALL_RARER, 0)));
         writers.extend((0..STALLING).map(|_| (AckMode::Majority, pause, STALL_MAX_MS)));
         let writers = writers.into_iter().zip(0..).map(|((ack, pause, stall_max_ms), number)| {
-            let (archive, mut rng) = (&self, Rng::new(self.1.seed ^ number << 32));
+            let archive = &self;
+            let mut rng = Rng::new(self.1.seed ^ number << 32);
             async move {
                 while !archive.0.lock().finishing {
                     if !archive.0.lock().paused {

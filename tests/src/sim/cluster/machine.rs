@@ -225,7 +225,8 @@ impl Cluster {
     /// Sends a replica's process `SIGTERM`.
     pub fn terminate(&mut self, at: usize) {
         let Machine { host, node, died, .. } = &self.machines[at];
-        let (node, died) = (node.clone(), died.clone());
+        let node = node.clone();
+        let died = died.clone();
         host.spawn(async move {
             let Some(node) = node.lock().take() else { return };
             node.stop().await;
