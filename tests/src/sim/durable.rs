@@ -53,9 +53,6 @@ impl Durable {
         // The log of a node with the wrong disks counts as it was before, among the lost ones.
         for (at, machine) in cluster.machines.iter().enumerate().filter(|(at, _)| !cluster.unpaired.contains_key(at)) {
             let Some(found) = log_of(&machine.disk) else { continue };
-            if found.is_err() && cluster.rotten_log == Some(at) {
-                continue;
-            }
             for LogMarks { group, last, leader, entries, .. } in
                 found.map_err(|error| format!("failed to read the durable state of {}: {error}", name(at)))?
             {

@@ -54,7 +54,7 @@ impl InvariantChecker {
             }
             if let Some(id) = node.id().filter(|id| cluster.unpaired.get(&at) == Some(id)) {
                 return Err(format!(
-                    "paired disks: {} runs as node {id} on disks that are incomplete or do not belong together",
+                    "paired disks: {} runs as node {id} on disks that are damaged or do not belong together",
                     name(at)
                 ));
             }

@@ -313,7 +313,6 @@ impl Cluster {
     /// Attaches a volume to a replica's machine, and returns the one that it had. Its process must not run.
     pub fn mount(&mut self, at: usize, volume: Volume) -> Volume {
         self.swapped.push(at);
-        self.rotten_log.take_if(|rotten| *rotten == at);
         let machine = &mut self.machines[at];
         Volume {
             id: std::mem::replace(&mut machine.id, volume.id),

@@ -55,21 +55,20 @@ pub struct Cluster {
     /// The blobs that have lost files unnoticed. Only the invariant *last copy* holds for them.
     pub decayed: BTreeSet<BlobId>,
     pub rotten: rot::RottenFiles,
-    /// Machines whose two disks do not belong together or whose log is incomplete, with the id under which their node
+    /// Machines whose two disks do not belong together or whose log is damaged, with the id under which their node
     /// must not run.
     pub unpaired: BTreeMap<usize, NodeId>,
     /// Machines whose volume was replaced since this list was last cleared.
     pub swapped: Vec<usize>,
     pub power_cuts: PowerCutStats,
-    /// A machine whose log is unreadable until its damaged disk is replaced.
-    pub rotten_log: Option<usize>,
     pub roster: Roster,
     pub plan: Plan,
     /// Whether the run turns erasure coding on.
     pub erasure: bool,
     /// The addresses that gateways and clients dial.
     seeds: Vec<String>,
-    gateways: Vec<Host>,
+    /// The gateways that have processes of their own.
+    pub gateways: Vec<Host>,
     /// The number of gateway processes started so far.
     gateway_lives: u64,
     /// The remote and the cache tier, if the plan has a migration.
@@ -197,7 +196,6 @@ impl Cluster {
             unpaired: BTreeMap::new(),
             swapped: Vec::new(),
             power_cuts: PowerCutStats::default(),
-            rotten_log: None,
             roster: Roster::default(),
             plan: plan.clone(),
             erasure: plan.has(Kind::Erasure),
@@ -220,7 +218,9 @@ impl Cluster {
         for _ in 0..nodes {
             cluster.add();
         }
-        for at in (0..plan[Setting::Gateways] as usize).filter(|_| !plan.has(Kind::Embedded)) {
+        let separate =
+            if plan.has(Kind::Embedded) { plan.has(Kind::GatewayKill).into() } else { plan[Setting::Gateways] };
+        for at in 0..separate as usize {
             let host = cluster.new_host();
             cluster.gateways.push(host);
             cluster.restart_gateway(at);
@@ -302,16 +302,15 @@ impl Cluster {
 
     /// `host:port` of every gateway.
     pub fn gateways(&self) -> Vec<String> {
-        let address = |at| if self.gateways.is_empty() { SERVICE.to_owned() } else { format!("g{}:9000", at + 1) };
-        (0..self.plan[Setting::Gateways]).map(address).collect()
+        let services = if self.plan.has(Kind::Embedded) { self.plan[Setting::Gateways] } else { 0 };
+        let separate = (1..=self.gateways.len()).map(|number| format!("g{number}:9000"));
+        separate.chain((0..services).map(|_| SERVICE.to_owned())).collect()
     }
 
     /// The names of the hosts that have a gateway.
     pub fn gateway_hosts(&self) -> Vec<String> {
-        match self.gateways.len() {
-            0 => (0..self.machines.len()).map(name).collect(),
-            count => (1..=count).map(|number| format!("g{number}")).collect(),
-        }
+        let nodes = (0..self.machines.len()).filter(|_| self.plan.has(Kind::Embedded)).map(name);
+        nodes.chain((1..=self.gateways.len()).map(|number| format!("g{number}"))).collect()
     }
 
     /// Milliseconds since the start.

@@ -18,6 +18,8 @@ use crate::rng::Rng;
 
 /// How long a burst waits for an acknowledged write, which a job of the operator may prevent, in milliseconds.
 const PATIENCE_MS: u64 = 3000;
+/// How long an exclusive fault waits for a quiet cluster. It is longer than a node may take to notice a failed sync.
+const QUIET_WITHIN_MS: u64 = 3500;
 /// The interval at which a fault that lasts counts as an event, in milliseconds.
 const RECORD_INTERVAL_MS: u64 = 500;
 
@@ -130,6 +132,8 @@ pub struct Adversary {
     meetings: Meetings,
     /// The faults that have not been tried in this round.
     deck: Vec<Kind>,
+    /// The losses of disks that wait until the budget for damage permits one. `wrong-disk` then goes first.
+    postponed: Vec<Kind>,
     /// The faults that last, each with the end of its current step.
     active: Vec<(Kind, u64, Fault)>,
     next_ms: u64,
@@ -152,6 +156,7 @@ impl Adversary {
             rng: plan.rng("faults"),
             meetings,
             deck: Vec::new(),
+            postponed: Vec::new(),
             active: Vec::new(),
             next_ms: 0,
             recorded_ms: 0,
@@ -228,9 +233,19 @@ impl Adversary {
             self.deck = self.plan.kinds(|kind| kind.is_fault() && kind != Kind::SplitCut);
             self.deck.sort_by_cached_key(|_| self.rng.next_u64());
         }
+        if !self.postponed.is_empty() && site.expendable().next().is_some() {
+            self.postponed.sort_unstable();
+            self.deck.append(&mut self.postponed);
+        }
 
-        let is_exclusive = matches!(self.deck.last()?, Kind::Cleanup | Kind::WrongDisk);
-        if is_exclusive && !site.calm {
+        let kind = *self.deck.last()?;
+        if matches!(kind, Kind::LogRot | Kind::Wipe | Kind::WrongDisk) && site.expendable().next().is_none() {
+            self.postponed.extend(self.deck.pop().filter(|kind| !self.postponed.contains(kind)));
+            return None;
+        }
+
+        let is_patient = now < self.disturbed.0 + QUIET_WITHIN_MS;
+        if matches!(kind, Kind::Cleanup | Kind::WrongDisk) && (!site.calm || is_patient && !site.is_quiet()) {
             self.burst_left = 0;
             self.awaits_calm = true;
             return None;

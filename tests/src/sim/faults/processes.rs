@@ -73,7 +73,7 @@ impl Strike<'_, '_> {
     }
 
     pub(super) fn kill_gateway(&mut self) -> Option<Fault> {
-        let gateway = self.rng.below(self.site.cluster.gateways().len() as u64) as usize;
+        let gateway = self.rng.below(self.site.cluster.gateways.len() as u64) as usize;
         self.site.cluster.restart_gateway(gateway);
         Some(Fault::new(format!("g{} is killed and restarts", gateway + 1), 0))
     }

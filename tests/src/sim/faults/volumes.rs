@@ -1,16 +1,19 @@
 //! Nodes that lose their disk, one of their two disks, or a part of their log.
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use holdfast_replica::file::{self, Files, SimulatedFiles};
 
-use super::{Fault, Strike};
+use super::{Fault, Strike, running};
 use crate::rng::Rng;
-use crate::sim::cluster::{BLOBS, Cluster, Volume, name};
-use crate::sim::plan::Kind;
+use crate::sim::cluster::{BLOBS, Cluster, ClusterAccess, Volume, name};
 
 const LOG: &str = "/data/log";
+/// The batches of a log begin at multiples of this.
+const LOG_PAGE: usize = 4096;
+const RECORD_HEADER: usize = 24;
 /// The time within which a node must have noticed the removal of its segments, saved its log and exited.
 const SAVED_MS: u64 = 2500;
 /// The age of the snapshot to which a disk is rolled back. The node must notice any that is a second old.
@@ -34,6 +37,42 @@ pub(in crate::sim) fn segments(disk: &SimulatedFiles) -> Vec<PathBuf> {
     entries.iter().filter(|entry| entry.name.ends_with(".log")).map(|entry| Path::new(LOG).join(&entry.name)).collect()
 }
 
+/// The generation and the path of each segment that has entries, oldest first. The later ones are preallocated.
+fn started_segments(disk: &SimulatedFiles) -> Option<Vec<(u64, PathBuf)>> {
+    let parse = |hex: &str| u64::from_str_radix(hex, 16).ok();
+    let newest = disk.names(LOG.as_ref()).ok()?.iter().find_map(|name| parse(name.strip_prefix("newest-")?))?;
+    let numbered = segments(disk).into_iter().filter_map(|path| Some((parse(path.file_stem()?.to_str()?)?, path)));
+    Some(numbered.filter(|(generation, _)| *generation <= newest).collect())
+}
+
+/// The first record of each batch of a segment that another batch follows. Rot in the last one looks like a torn write.
+fn followed_records(segment: &[u8]) -> Vec<Range<usize>> {
+    let mut records = Vec::new();
+    let mut previous = None;
+    for (at, page) in segment.chunks(LOG_PAGE).enumerate() {
+        let len = u32::from_le_bytes(*page[4..].first_chunk().expect("a page has a header"));
+        let batch = u64::from_le_bytes(*page[8..].first_chunk().expect("a page has a header"));
+        // A restart skips a number. Other pages continue a batch, or are left from the file's earlier use.
+        if previous.is_none_or(|previous| batch == previous + 1 || batch == previous + 2) {
+            records.push(at * LOG_PAGE..at * LOG_PAGE + RECORD_HEADER + len as usize);
+            previous = Some(batch);
+        }
+    }
+    records.pop();
+    records
+}
+
+/// Kills a node whose log is about to be damaged. It must not run under its ID again.
+fn condemn_log(cluster: &mut Cluster, at: usize, outage_ms: u64) -> SimulatedFiles {
+    cluster.take_down(at, outage_ms);
+    let machine = &mut cluster.machines[at];
+    let id = machine.id.take().expect("a member has an ID");
+    cluster.lost.insert(id, machine.disk.fork());
+    cluster.unpaired.insert(at, id);
+    cluster.swapped.push(at);
+    machine.disk.clone()
+}
+
 /// Keeps jobs and other losses away from a machine, or lets them go on.
 fn reserve(cluster: &mut Cluster, at: usize, is_reserved: bool) {
     cluster.roster.swapping = is_reserved;
@@ -44,20 +83,31 @@ fn reserve(cluster: &mut Cluster, at: usize, is_reserved: bool) {
     };
 }
 
+impl ClusterAccess<'_> {
+    /// The running machines that may lose their disk. The only node in `peers` would rightly bootstrap a cluster.
+    pub(super) fn expendable(&self) -> impl Iterator<Item = usize> {
+        let may_lose = |at: &usize| self.is_expendable(*at) && !self.cluster.is_only_peer(*at);
+        running(self.cluster).into_iter().filter(may_lose).filter(|at| !self.cluster.statuses(*at).is_empty())
+    }
+
+    /// Whether all nodes are ready, and neither a job nor an earlier fault is about to stop one.
+    pub(super) fn is_quiet(&self) -> bool {
+        let cluster = &*self.cluster;
+        cluster.roster.claimed.is_empty()
+            && cluster.machines.iter().all(|machine| machine.excused_until_ms < cluster.now_ms())
+            && cluster.is_ready()
+    }
+}
+
 impl Strike<'_, '_> {
-    /// The target, if it may lose its disk. The only node in `peers` would rightly bootstrap a cluster.
+    /// A machine that may lose its disk, preferably the target.
     fn expendable(&self) -> Option<usize> {
-        let cluster = &self.site.cluster;
-        let is_member = !cluster.statuses(self.at).is_empty();
-        (is_member && self.site.is_expendable(self.at) && !cluster.is_only_peer(self.at)).then_some(self.at)
+        self.site.expendable().min_by_key(|at| *at != self.at)
     }
 
     /// Holds off all other faults, and the jobs that stop nodes.
     fn exclude_others(&mut self, ms: u64) -> Option<()> {
-        let cluster = &mut *self.site.cluster;
-        let now = cluster.now_ms();
-        let is_quiet = cluster.roster.claimed.is_empty() && cluster.machines.iter().all(|it| it.excused_until_ms < now);
-        (is_quiet && cluster.is_ready()).then(|| cluster.roster.exclusive_until_ms = now + ms)
+        self.site.is_quiet().then(|| self.site.cluster.roster.exclusive_until_ms = self.site.cluster.now_ms() + ms)
     }
 
     pub(super) fn wipe(&mut self) -> Option<Fault> {
@@ -67,32 +117,32 @@ impl Strike<'_, '_> {
         Some(Fault::new(format!("{} loses its disk and is down for {} ms", name(at), self.outage_ms), self.outage_ms))
     }
 
-    /// Flips a bit in a log segment that is followed by others, and has therefore certainly been synced. When the node
-    /// reports that, the operator gives it an empty disk.
+    /// Flips a bit of the log that has certainly been synced. When the node reports that, the operator gives it an empty
+    /// disk.
     pub(super) fn rot_log(&mut self) -> Option<Fault> {
         let at = self.expendable()?;
         let cluster = &mut *self.site.cluster;
-        // The newest segments are active or preallocated.
-        let segment = segments(&cluster.machines[at].disk).into_iter().nth_back(3)?;
+        let disk = &cluster.machines[at].disk;
+        let started = started_segments(disk)?;
+        let newest = started.last()?.0;
+        // A segment whose successor has been released may be obsolete itself.
+        let is_needed =
+            |generation: u64| generation == newest || started.iter().any(|(other, _)| *other == generation + 1);
+        let needed: Vec<_> = started.iter().filter(|(generation, _)| is_needed(*generation)).collect();
+        let (_, segment) = *self.rng.pick(&needed);
+        let records = followed_records(&disk.bytes_of(segment)?);
+        let record = records.get(self.rng.below(records.len().max(1) as u64) as usize)?;
+        let offset = record.start + self.rng.below(record.len() as u64) as usize;
 
-        cluster.take_down(at, self.outage_ms);
-        let machine = &cluster.machines[at];
-        cluster.lost.extend(machine.id.map(|id| (id, machine.disk.fork())));
-        let position = self.rng.next_u64() as usize;
-        let flip = |bytes: &mut Vec<u8>| {
-            let offset = position % (bytes.len() / 2).max(1);
-            bytes.get_mut(offset).into_iter().for_each(|byte| *byte ^= 1 << (offset % 8));
-        };
-        machine.disk.corrupt(&segment, flip).expect("it was just listed");
-        cluster.rotten_log = Some(at);
+        let disk = condemn_log(cluster, at, self.outage_ms);
+        disk.corrupt(segment, |bytes| bytes[offset] ^= 1 << (offset % 8)).expect("it was just read");
         reserve(cluster, at, true);
 
         let has_tried =
             move |cluster: &Cluster| cluster.machines[at].died.lock().is_some() || cluster.node_id(at).is_some();
-        let event = format!("a bit of the log of {} flips while it is stopped", name(at));
+        let event = format!("byte {offset} of {} rots while {} is stopped", segment.display(), name(at));
         Some(Fault::new(event, REPORTED_MS).or_until(has_tried).then(move |cluster, _| {
             reserve(cluster, at, false);
-            cluster.rotten_log = None;
             let why = cluster.machines[at].died.lock().take()?;
             cluster.wipe(at);
             Some(Fault::new(format!("{} is replaced: {why}", name(at)), 0))
@@ -124,26 +174,14 @@ impl Strike<'_, '_> {
     fn clean_stopped_node(&mut self) -> Option<Fault> {
         let at = self.expendable()?;
         self.exclude_others(0)?;
-        let cluster = &mut *self.site.cluster;
-        let id = cluster.machines[at].id?;
-        cluster.take_down(at, 0);
-        let volume = cluster.machines[at].copy_volume();
+        let disk = &condemn_log(self.site.cluster, at, 0);
 
-        let disk = &volume.disk;
-        let names = disk.names(LOG.as_ref()).expect("the node has a log");
-        let newest = names.iter().find_map(|name| name.strip_prefix("newest-")).expect("the log has been opened");
-        let mut started = segments(disk);
-        started.retain(|path| path.file_stem().is_some_and(|generation| generation <= newest));
+        let started = started_segments(disk).expect("the log has been opened");
         let lost = &started[self.rng.below(started.len() as u64) as usize..];
-        for path in lost {
+        for (_, path) in lost {
             let changed = if self.rng.percent(50) { disk.remove_file(path) } else { file::replace(disk, path, b"") };
             changed.and_then(|()| disk.sync_dir(LOG.as_ref())).expect("no other fault is active");
         }
-
-        let intact = cluster.mount(at, volume);
-        cluster.lost.insert(id, intact.disk);
-        cluster.unpaired.insert(at, id);
-        cluster.machines[at].id = None;
         Some(Fault::new(format!("{} restarts without {} of {} log segments", name(at), lost.len(), started.len()), 0))
     }
 
@@ -152,7 +190,7 @@ impl Strike<'_, '_> {
     pub(super) fn exchange_disks(&mut self) -> Option<Fault> {
         use DiskMishap::{BlobsLost, BlobsRolledBack, BlobsSwapped, BlobsUnmounted, DataLost, DataRolledBack};
 
-        let at = self.expendable().filter(|_| self.site.cluster.plan.has(Kind::BlobDisk))?;
+        let at = self.expendable()?;
         self.exclude_others(ROLLBACK_MS + 100)?;
         self.excuse(at, 2 * ROLLBACK_MS);
         reserve(self.site.cluster, at, true);

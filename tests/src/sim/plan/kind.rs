@@ -74,7 +74,7 @@ pub enum Kind {
 
     // Features.
     Erasure,
-    /// Every node has a gateway in its process, and there are no others.
+    /// Every node has a gateway in its process. Only with `gateway-kill` is there also a separate one.
     Embedded,
     BlobDisk,
     /// The zones and machines are uneven.
