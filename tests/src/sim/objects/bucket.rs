@@ -43,7 +43,8 @@ pub const BRIEF_BYTES: usize = 128;
 pub const LIFE_MS: u64 = 1500;
 /// A body's number modulo this selects its length.
 pub const LENGTH_CLASSES: u64 = 16;
-const QUOTA_STEP_BYTES: u64 = 150_000;
+/// It is less than a large body, so the first of those must be refused.
+const QUOTA_STEP_BYTES: u64 = 60_000;
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The encryption keys of every gateway.
@@ -76,8 +77,12 @@ pub fn has_default_retention(plan: &Plan) -> bool {
 }
 
 /// The quota grows with its refusals, so that it never stops the client for good.
+pub fn quota_bytes(refusals: u64) -> u64 {
+    QUOTA_STEP_BYTES * (1 + refusals / 2)
+}
+
 pub fn quota(refusals: u64) -> BucketChange {
-    BucketChange::Quota(Some(Quota { bytes: Some(QUOTA_STEP_BYTES * (1 + refusals / 2)), objects: None }))
+    BucketChange::Quota(Some(Quota { bytes: Some(quota_bytes(refusals)), objects: None }))
 }
 
 pub async fn prepare(plan: &Plan, admin: &Admin, router: &Router) -> Arc<Bucket> {

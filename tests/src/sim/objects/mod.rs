@@ -67,6 +67,8 @@ struct Client {
     /// Whether versioning may ever have been set.
     is_versioned: bool,
     quota_refusals: u64,
+    /// The lengths of the bodies that the quota has admitted since the last rewind, which may exceed it.
+    admitted: BTreeMap<u64, u64>,
     acknowledged: u64,
 }
 
@@ -102,6 +104,7 @@ impl Objects {
             prefix_ms: prepared_ms + LEAD_MS,
             is_versioned: self.plan.has(Kind::Locks),
             quota_refusals: 0,
+            admitted: BTreeMap::new(),
             acknowledged: 0,
         };
         let result = client.run(&self.progress).await;

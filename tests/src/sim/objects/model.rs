@@ -76,6 +76,12 @@ impl KeyModel {
         self.states.last()?.content
     }
 
+    /// Whether the key certainly has this body, as its object or as a version, unless that has expired.
+    pub fn stores(&self, number: u64) -> bool {
+        let mut contents = self.versions.iter().map(|version| version.content).chain(self.current());
+        self.abandoned_ms.is_none() && contents.any(|content| content.number == number)
+    }
+
     /// Every content that the key has had.
     pub fn past(&self) -> Vec<Option<Content>> {
         self.states.iter().map(|state| state.content).filter(Option::is_some).collect()

@@ -89,6 +89,7 @@ impl Client {
         let start = self.start();
         let Some(age_ms) = start.true_ms.checked_sub(self.prefix_ms) else { return Ok(()) };
         let to_ms = start.true_ms - self.rng.below(age_ms.min(WINDOW.ms() + 300) + 1);
+        self.admitted.clear();
 
         for attempt in 0..REWIND_ATTEMPTS {
             let applied = self.apply_rewind(to_ms).await;

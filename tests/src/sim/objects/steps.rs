@@ -57,6 +57,17 @@ impl Client {
         Ok(())
     }
 
+    /// Checks that the bodies which are certainly stored fit the highest quota that may have been set.
+    fn check_quota(&self) -> Result<(), String> {
+        let stored = self.admitted.iter().filter(|(number, _)| self.keys.values().any(|key| key.stores(**number)));
+        let bytes: u64 = stored.map(|(_, len)| len).sum();
+        let limit = bucket::quota_bytes(self.quota_refusals);
+        if bytes > limit {
+            return Err(format!("quotas hold: a quota of {limit} bytes has admitted {bytes}"));
+        }
+        Ok(())
+    }
+
     /// Sends a write of `keys`. Returns its reply if it has succeeded, or has one of the error codes in `refusals`.
     async fn write(&mut self, call: Call, keys: &[&str], refusals: &[&str]) -> Result<Option<Reply>, String> {
         let start = self.start();
@@ -83,6 +94,10 @@ impl Client {
         let number = self.rng.below(1 << 40) * LENGTH_CLASSES + self.rng.below(LENGTH_CLASSES);
         let body = bucket::body_of(&self.plan, number);
         let is_covered = self.plan.has(Kind::Lifecycle) && body.len() < BRIEF_BYTES;
+        if self.plan.has(Kind::Quota) && !is_covered {
+            self.admitted.insert(number, body.len() as u64);
+        }
+
         let mut put = request(Method::PUT, key).body(body);
         if bucket::is_encrypted(&self.plan, number) {
             put = put.header(ENCRYPTION, "AES256");
@@ -112,7 +127,8 @@ impl Client {
         } else if self.plan.has(Kind::Locks) {
             return Err(format!("locks hold: a PUT of {key} has made no version"));
         }
-        self.expect("durable", key, &[Some(content)], start).await
+        self.expect("durable", key, &[Some(content)], start).await?;
+        self.check_quota()
     }
 
     /// The current object's sequence number and date, if the plan needs them. S3 reports only whole seconds.
