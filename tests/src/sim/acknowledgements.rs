@@ -44,10 +44,7 @@ impl AcknowledgementChecker {
     pub fn check(&mut self, cluster: &Cluster) -> Result<(), String> {
         self.confirmed.lock().drain(..).try_for_each(|append| append.check(cluster))?;
 
-        let mut members = Vec::new();
-        for (at, machine) in cluster.machines.iter().enumerate() {
-            members.extend(machine.node.lock().iter().flat_map(|node| node.statuses()).map(|status| (at, status)));
-        }
+        let members: Vec<_> = cluster.members().collect();
 
         // A new leader reaches members that have not synced its term yet.
         for (_, status) in &members {

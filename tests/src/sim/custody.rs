@@ -28,7 +28,6 @@ use super::coding::file::SimBlobFile;
 use super::coding::history::CodingHistory;
 use super::coding::rules::{self, FormerShares};
 use super::plan::Kind;
-use super::status::{intact_files, rebuilds};
 
 /// A group as of the highest entry that any member has ever applied.
 #[derive(Default)]
@@ -66,6 +65,11 @@ impl Custody {
     /// The voter sets of all groups.
     pub fn voter_sets(&self) -> impl Iterator<Item = &BTreeSet<NodeId>> {
         self.groups.values().flat_map(|shard| &shard.voters)
+    }
+
+    /// The referenced blobs of all shards.
+    pub fn blobs(&self) -> impl Iterator<Item = (GroupId, BlobId, BlobRow)> {
+        self.groups.iter().flat_map(|(group, shard)| shard.blobs.iter().map(|(blob, row)| (*group, *blob, *row)))
     }
 
     /// Checks the changes of the last tick, and returns the voter changes for the trace. `furthest` has each group's
@@ -118,10 +122,7 @@ impl Custody {
 
     /// Checks every blob.
     pub fn check_all(&self, cluster: &Cluster, when: &str) -> Result<(), String> {
-        for (group, shard) in &self.groups {
-            shard.blobs.keys().try_for_each(|blob| self.check_blob(cluster, *group, *blob, when))?;
-        }
-        Ok(())
+        self.blobs().try_for_each(|(group, blob, _)| self.check_blob(cluster, group, blob, when))
     }
 
     fn check_blobs(&self, cluster: &Cluster, blobs: &[BlobId], when: &str) -> Result<(), String> {
@@ -173,8 +174,8 @@ impl Custody {
 }
 
 fn check_readable(cluster: &Cluster, group: GroupId, blob: BlobId, when: &str) -> Result<(), String> {
-    let files: Vec<_> = cluster.machines.iter().flat_map(|machine| intact_files(machine, group, blob)).collect();
-    if rebuilds(files.clone()) {
+    let files: Vec<_> = cluster.machines.iter().flat_map(|machine| machine.intact_files(group, blob)).collect();
+    if rules::rebuilds(files.clone()) {
         return Ok(());
     }
     Err(format!("last copy: {when}, blob {blob} of group {group} became unreadable; its intact files are {files:?}"))

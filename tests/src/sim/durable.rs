@@ -16,6 +16,7 @@ use holdfast_wire::id::{GroupId, NodeId};
 
 use super::cluster::{Cluster, name};
 use super::custody::{Custody, Shard};
+use super::host::paused_runtime;
 
 /// The state seen by earlier checks.
 #[derive(Default)]
@@ -84,7 +85,7 @@ impl Durable {
         }
         for (group, Shard { applied, voters, born, .. }) in &custody.groups {
             let holds = |group: GroupId, voter: &NodeId| {
-                let at = cluster.machines.iter().position(|machine| machine.id == Some(*voter));
+                let at = cluster.machine_of(*voter);
                 let lost = self.lost.get(voter).and_then(|lasts| lasts.get(&group));
                 at.and_then(|at| lasts.get(&(group, at))).or(lost).is_some_and(|last| last >= applied)
             };
@@ -157,9 +158,7 @@ pub(super) fn log_of(disk: &SimulatedFiles) -> Option<Result<Vec<LogMarks>, Stri
     disk.set_capacity(1 << 40);
     disk.power_cut(PowerCut::Clean);
     disk.read_dir(&data.join("log")).ok()?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
-    let runtime = runtime.expect("a runtime without I/O needs nothing that could be missing");
-    Some(runtime.block_on(marks(Arc::new(disk), data)))
+    Some(paused_runtime().block_on(marks(Arc::new(disk), data)))
 }
 
 #[cfg(test)]

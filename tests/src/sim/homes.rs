@@ -23,7 +23,7 @@ impl HomeChecker {
         let views = cluster.machines.iter().filter_map(|it| Some(it.node.lock().as_ref()?.membership().view()));
         let Some(view) = views.max_by_key(|view| view.layout().version) else { return Ok(()) };
         let layout = view.layout();
-        if layout.version <= self.0.version || layout.nodes.iter().any(|node| machine(cluster, node.id).is_none()) {
+        if layout.version <= self.0.version || layout.nodes.iter().any(|node| cluster.machine_of(node.id).is_none()) {
             return Ok(());
         }
         for place in &layout.map.groups {
@@ -59,20 +59,16 @@ impl WorstLoss {
 pub fn worst_loss(cluster: &Cluster, voters: &[NodeId]) -> WorstLoss {
     let [zone, machine] = [0, 1].map(|kind| {
         let domains: Vec<u8> =
-            voters.iter().filter_map(|id| cluster.plan.domain(machine(cluster, *id)?)[kind]).collect();
+            voters.iter().filter_map(|id| cluster.plan.domain(cluster.machine_of(*id)?)[kind]).collect();
         domains.iter().map(|one| domains.iter().filter(|other| *other == one).count()).max().unwrap_or(0)
     });
     WorstLoss { zone, machine }
 }
 
-fn machine(cluster: &Cluster, node: NodeId) -> Option<usize> {
-    cluster.machines.iter().position(|machine| machine.id == Some(node))
-}
-
 fn fits(cluster: &Cluster, custody: &Custody, place: &GroupPlacement, newcomer: NodeId) -> Result<(), String> {
     let rows = custody.groups.get(&place.group).into_iter().flat_map(|shard| shard.blobs.values());
     let bytes: u64 = rows.map(|row| row.len / u64::from(row.k.0)).sum();
-    match machine(cluster, newcomer).and_then(|at| Some((at, cluster.plan.disk_size(at)?))) {
+    match cluster.machine_of(newcomer).and_then(|at| Some((at, cluster.plan.disk_size(at)?))) {
         Some((at, size)) if bytes > size => {
             Err(format!("homes fit: {bytes} bytes of group {} go to {}, whose disk has {size}", place.group, name(at)))
         }
@@ -95,7 +91,7 @@ fn spreads(
             machine.run_state == RunState::Enabled && is_known && cluster.plan.disk_size(at).is_none()
         };
         let is_free = !place.voters.contains(node) && !before.contains(node) && !layout.draining.contains(node);
-        is_free && machine(cluster, *node).is_some_and(is_usable)
+        is_free && cluster.machine_of(*node).is_some_and(is_usable)
     };
     let is_better = |spare: &NodeId| {
         let voters: Vec<_> =

@@ -1,7 +1,6 @@
 //! A simulated host: a process with its own runtime, whose time advances only in steps. Dropping the runtime kills the
 //! process and cancels all its tasks.
 
-use std::future::Future;
 use std::time::Duration;
 
 use tokio::runtime::{Builder, Runtime};
@@ -29,12 +28,16 @@ impl Default for Host {
 /// The rate of a clock without drift.
 const EVEN: u64 = 1000;
 
+pub fn paused_runtime() -> Runtime {
+    let runtime = Builder::new_current_thread().enable_time().start_paused(true).build();
+    runtime.expect("a runtime without I/O needs nothing that could be missing")
+}
+
 impl Host {
     /// Starts a process, killing the previous one.
     pub fn start(&mut self, main: impl Future<Output = ()> + Send + 'static) {
         self.kill();
-        let runtime = Builder::new_current_thread().enable_time().start_paused(true).build();
-        let runtime = runtime.expect("a runtime without I/O needs nothing that could be missing");
+        let runtime = paused_runtime();
         runtime.spawn(main);
         self.runtime = Some(runtime);
     }

@@ -8,7 +8,7 @@ use holdfast_wire::id::{ClusterId, GroupId, NodeId};
 
 use super::cluster::{Cluster, name};
 
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Debug, Default)]
 struct Seen {
     term: u64,
     committed: u64,
@@ -67,41 +67,25 @@ impl InvariantChecker {
                 !left
             });
             for status in statuses {
-                let group = status.group;
-                let who = || format!("group {group} on {}", name(at));
-                self.election(&status, &who())?;
-                if status.applied > status.committed || status.committed > status.last_log {
+                let GroupStatus { group, term, committed, applied, last_log, .. } = status;
+                let who = format!("group {group} on {}", name(at));
+                self.election(&status, &who)?;
+                if applied > committed || committed > last_log {
                     return Err(format!(
-                        "order of marks: {}: applied {}, committed {}, last {}",
-                        who(),
-                        status.applied,
-                        status.committed,
-                        status.last_log
+                        "order of marks: {who}: applied {applied}, committed {committed}, last {last_log}"
                     ));
                 }
-                let before = self.members.entry((group, at)).or_default();
-                if status.term < before.term {
-                    return Err(format!("term goes back: {}: {} → {}", who(), before.term, status.term));
+
+                let now = Seen { term, committed, applied, life: machine.lives };
+                let before = self.members.insert((group, at), now).unwrap_or_default();
+                if term < before.term {
+                    return Err(format!("term goes back: {who}: {} → {term}", before.term));
                 }
                 // The commit and applied indexes only grow while a process runs. They may be lower after a restart.
-                if before.life == machine.lives
-                    && (status.committed < before.committed || status.applied < before.applied)
-                {
-                    return Err(format!(
-                        "marks go back: {}: committed {} → {}, applied {} → {}",
-                        who(),
-                        before.committed,
-                        status.committed,
-                        before.applied,
-                        status.applied
-                    ));
+                if before.life == now.life && (committed < before.committed || applied < before.applied) {
+                    return Err(format!("marks go back: {who}: {before:?} → {now:?}"));
                 }
-                *before = Seen {
-                    term: status.term,
-                    committed: status.committed,
-                    applied: status.applied,
-                    life: machine.lives,
-                };
+
                 // State-machine safety, for the positions that are observed between ticks.
                 if let Some((place, hash)) = node.applied_hash(group) {
                     let (known, by) = *self.applied.entry((group, place)).or_insert((hash, at));
@@ -114,10 +98,10 @@ impl InvariantChecker {
                     }
                 }
                 let highest = self.committed.entry(group).or_default();
-                *highest = status.committed.max(*highest);
+                *highest = committed.max(*highest);
                 let furthest = self.furthest.entry(group).or_default();
-                if status.applied > furthest.0 {
-                    *furthest = (status.applied, at);
+                if applied > furthest.0 {
+                    *furthest = (applied, at);
                 }
             }
         }
@@ -146,19 +130,13 @@ impl InvariantChecker {
 
     /// Leader completeness, checked while all nodes are healthy: each leader has every entry that was ever committed.
     pub fn complete(&self, cluster: &Cluster) -> Result<(), String> {
-        for (at, machine) in cluster.machines.iter().enumerate() {
-            let node = machine.node.lock();
-            for status in node.iter().flat_map(|node| node.statuses()).filter(|status| status.role == RaftRole::Leader)
-            {
-                let highest = self.committed.get(&status.group).copied().unwrap_or(0);
-                if status.last_log < highest {
-                    return Err(format!(
-                        "leader completeness: {} leads group {} with {} entries of {highest} committed",
-                        name(at),
-                        status.group,
-                        status.last_log
-                    ));
-                }
+        for (at, GroupStatus { group, role, last_log, .. }) in cluster.members() {
+            let highest = self.committed.get(&group).copied().unwrap_or(0);
+            if role == RaftRole::Leader && last_log < highest {
+                let leader = name(at);
+                return Err(format!(
+                    "leader completeness: {leader} leads group {group} with {last_log} entries of {highest} committed"
+                ));
             }
         }
         Ok(())

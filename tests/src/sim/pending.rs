@@ -14,7 +14,6 @@ use holdfast_wire::id::{BlobId, GroupId};
 use super::cluster::{Cluster, name};
 use super::coding::file::SimBlobFile;
 use super::custody::Custody;
-use super::status::directories;
 
 /// The interval between two checks, in milliseconds.
 const INTERVAL_MS: u64 = 97;
@@ -42,19 +41,11 @@ impl PendingChecker {
             return Ok(());
         }
         self.due_ms = cluster.now_ms() + INTERVAL_MS * spacing;
-        for (at, (_, horizon)) in &self.horizons {
-            for status in cluster.statuses(*at) {
-                check_member(cluster, *at, &status, horizon.get(&status.group).copied().unwrap_or(0)).map_err(
-                    |why| {
-                        format!(
-                            "nothing forgotten: in group {} at entry {}, {} {why}",
-                            status.group,
-                            status.applied,
-                            name(*at)
-                        )
-                    },
-                )?;
-            }
+        for (at, status) in cluster.members() {
+            let GroupStatus { group, applied, .. } = status;
+            let horizon = self.horizons[&at].1.get(&group).copied().unwrap_or(0);
+            check_member(cluster, at, &status, horizon)
+                .map_err(|why| format!("nothing forgotten: in group {group} at entry {applied}, {} {why}", name(at)))?;
         }
         Ok(())
     }
@@ -82,9 +73,7 @@ fn check_member(cluster: &Cluster, at: usize, status: &GroupStatus, horizon: u64
             return Err(format!("has {found:?} of blob {blob} with k = {} and {seat:?}, which is not pending", k.0));
         }
     }
-    let has_file =
-        |blob: BlobId| directories(group).any(|under| machine.disk.len_of(&SimBlobFile::path(under, blob)).is_some());
-    match reported.into_iter().filter(is_undamaged).find(|(blob, _)| !has_file(*blob)) {
+    match reported.into_iter().filter(is_undamaged).find(|(blob, _)| !machine.has_file(group, *blob)) {
         Some((blob, _)) => Err(format!("reports that it is whole, but has no file of blob {blob}")),
         None => Ok(()),
     }

@@ -3,17 +3,16 @@
 //! The nodes take turns at computing the status from their own heartbeats, which sends no message. A status is older
 //! than the disks, so most claims may be false for a while. The claim that a blob is lost may never be.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use holdfast::cluster::status::{ClusterStatus, MemberView, RaftGroupView};
-use holdfast_replica::blob::BlobForm;
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::cluster::{Cluster, DISK_HUNG_MS, Machine};
-use super::coding::file::SimBlobFile;
+use super::coding::rules::rebuilds;
 use super::custody::Custody;
 
 /// The interval between two checks, in milliseconds.
@@ -84,7 +83,7 @@ fn false_tolerance(cluster: &Cluster, custody: &Custody, status: &ClusterStatus)
     let Some(claimed) = status.tolerance.map(|tolerance| tolerance.nodes).filter(|nodes| *nodes > 0) else {
         return Vec::new();
     };
-    let outage = |voter: &NodeId| match cluster.machines.iter().find(|machine| machine.id == Some(*voter)) {
+    let outage = |voter: &NodeId| match cluster.machine_of(*voter).map(|at| &cluster.machines[at]) {
         Some(machine) if machine.host.runs() && !machine.disk.hangs() => None,
         Some(machine) => Some((voter.0, machine.lives, machine.device.hung_ms)),
         None => Some((voter.0, 0, 0)),
@@ -110,7 +109,7 @@ fn false_claims(
     view: &RaftGroupView,
     member: &MemberView,
 ) -> Vec<(String, u64)> {
-    let machine_of = |node: u64| cluster.machines.iter().find(|machine| machine.id == Some(NodeId(node)));
+    let machine_of = |node: u64| cluster.machine_of(NodeId(node)).map(|at| &cluster.machines[at]);
     let (group, Some(machine)) = (GroupId(view.id), machine_of(member.node)) else { return Vec::new() };
     let Some(rows) = machine.node.lock().as_ref().and_then(|node| node.named_blobs(group).ok()) else {
         return Vec::new();
@@ -118,7 +117,7 @@ fn false_claims(
     let blobs = || rows.iter().map(|(blob, _)| *blob);
     let rebuilt_by = |blob: BlobId, only_live: bool| {
         let nodes = status.nodes.iter().filter(|node| node.alive || !only_live);
-        rebuilds(nodes.filter_map(|node| machine_of(node.id)).flat_map(|it| intact_files(it, group, blob)).collect())
+        rebuilds(nodes.filter_map(|node| machine_of(node.id)).flat_map(|it| it.intact_files(group, blob)))
     };
     let mut claims = Vec::new();
     if machine.disk.hangs() {
@@ -137,14 +136,9 @@ fn false_claims(
             RETRIED_MS,
         ));
     }
-    let has_file =
-        |blob| directories(group).any(|under| machine.disk.len_of(&SimBlobFile::path(under, blob)).is_some());
     let can_know = view.leader.is_some() && status.has_majority(view);
-    for blob in blobs().filter(|blob| !has_file(*blob)) {
-        // The node cannot know of a file that has vanished until it looks for it.
-        if cluster.decayed.contains(&blob) {
-            continue;
-        }
+    // The node cannot know of a file that has vanished until it looks for it.
+    for blob in blobs().filter(|blob| !machine.has_file(group, *blob) && !cluster.decayed.contains(blob)) {
         if member.missing_blobs == 0 {
             claims.push((format!("is said to lack nothing, but has no file of blob {blob}"), STALE_MS));
         } else if member.fetching_blobs() == member.missing_blobs && can_know && !rebuilt_by(blob, true) {
@@ -152,24 +146,4 @@ fn false_claims(
         }
     }
     claims
-}
-
-/// After a split, a file may still be in the directory of an older shard.
-pub fn directories(group: GroupId) -> impl Iterator<Item = GroupId> {
-    (1..=group.0).rev().map(GroupId)
-}
-
-pub fn intact_files(machine: &Machine, group: GroupId, blob: BlobId) -> Vec<BlobForm> {
-    let paths = directories(group).map(|under| SimBlobFile::path(under, blob));
-    let intact = paths.filter(|path| !machine.disk.is_damaged(path));
-    intact.filter_map(|path| Some(SimBlobFile::parse(machine.disk.bytes_of(&path)?)?.form)).collect()
-}
-
-pub fn rebuilds(files: Vec<BlobForm>) -> bool {
-    let mut seats: BTreeMap<u8, BTreeSet<u8>> = BTreeMap::new();
-    for file in files {
-        let BlobForm::Fragment(kind) = file else { return true };
-        seats.entry(kind.k.0).or_default().insert(kind.seat.0);
-    }
-    seats.iter().any(|(k, seats)| seats.len() >= usize::from(*k))
 }

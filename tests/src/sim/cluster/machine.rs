@@ -10,7 +10,7 @@ use holdfast_wire::id::NodeId;
 use holdfast_wire::seam::Clock;
 use parking_lot::Mutex;
 
-use super::{BLOBS, Cluster, HostClock, name, peer};
+use super::{BLOBS, Cluster, HostClock, name, names, peer};
 use crate::rng::Rng;
 use crate::sim::disk::Device;
 use crate::sim::faults::segments;
@@ -78,6 +78,12 @@ pub struct Machine {
 }
 
 impl Machine {
+    fn end_process(&mut self) {
+        self.host.kill();
+        self.device.detach();
+        self.node = Arc::default();
+    }
+
     /// Copies the volume as it would be if the process were killed now.
     pub fn copy_volume(&self) -> Volume {
         let rows = KeySpace::ALL.into_iter().flat_map(|space| {
@@ -120,19 +126,14 @@ impl Cluster {
     /// Enables blob write latency on all disks.
     pub fn slow_down(&mut self) {
         self.slow = true;
-        for (at, machine) in self.machines.iter_mut().enumerate() {
-            machine.device.blob_ms = self.plan.blob_ms(at);
-        }
+        self.level_disks(false);
     }
 
     /// Changes the speed of some disks, and returns a line for the trace.
     pub fn throttle(&mut self, machines: impl IntoIterator<Item = usize>, speed: DiskSpeed) -> String {
-        let mut names = Vec::new();
-        for at in machines {
-            self.machines[at].device.set_speed(speed);
-            names.push(name(at));
-        }
-        format!("the disks of {} have {speed:?}", names.join(" "))
+        let machines = Vec::from_iter(machines);
+        machines.iter().for_each(|at| self.machines[*at].device.set_speed(speed));
+        format!("the disks of {} have {speed:?}", names(&machines))
     }
 
     /// Gives some disks their usual speed.
@@ -208,10 +209,7 @@ impl Cluster {
     /// Kills a replica's process. Its machine keeps running.
     pub fn kill(&mut self, at: usize) {
         self.net.kill(&name(at), false);
-        let machine = &mut self.machines[at];
-        machine.host.kill();
-        machine.device.detach();
-        machine.node = Arc::default();
+        self.machines[at].end_process();
     }
 
     /// Kills a replica's process, if it runs, and keeps it down for `ms` milliseconds.
@@ -278,9 +276,7 @@ impl Cluster {
     pub fn cut_power(&mut self, at: usize, torn: bool, rng: &mut Rng) {
         self.net.kill(&name(at), true);
         let machine = &mut self.machines[at];
-        machine.host.kill();
-        machine.device.detach();
-        machine.node = Arc::default();
+        machine.end_process();
 
         let disk = &machine.disk;
         let unsynced = segments(disk).into_iter().filter(|path| !disk.is_synced(path));

@@ -141,6 +141,10 @@ pub fn name(at: usize) -> String {
     format!("n{}", at + 1)
 }
 
+pub fn names(machines: &[usize]) -> String {
+    machines.iter().copied().map(name).collect::<Vec<_>>().join(" ")
+}
+
 /// The name and the peer address of replica number `at`.
 fn peer(at: usize) -> (String, String) {
     (name(at), format!("{}:9003", name(at)))
@@ -360,19 +364,25 @@ impl Cluster {
         self.machines[at].node.lock().as_ref().map(|node| node.statuses()).unwrap_or_default()
     }
 
+    /// The members of all groups on running nodes, each with its machine.
+    pub fn members(&self) -> impl Iterator<Item = (usize, GroupStatus)> {
+        (0..self.machines.len()).flat_map(|at| self.statuses(at).into_iter().map(move |status| (at, status)))
+    }
+
     /// The highest term of each group.
     pub fn terms(&self) -> BTreeMap<GroupId, u64> {
-        let mut terms = BTreeMap::new();
-        for status in (0..self.machines.len()).flat_map(|at| self.statuses(at)) {
-            let term = terms.entry(status.group).or_insert(0);
-            *term = status.term.max(*term);
-        }
-        terms
+        let ascending: BTreeSet<_> = self.members().map(|(_, status)| (status.group, status.term)).collect();
+        ascending.into_iter().collect()
     }
 
     /// The first machine that has this role in a group.
     pub fn with_role(&self, group: GroupId, role: RaftRole) -> Option<usize> {
-        (0..self.machines.len()).find(|at| self.statuses(*at).iter().any(|it| it.group == group && it.role == role))
+        self.members().find(|(_, status)| status.group == group && status.role == role).map(|(at, _)| at)
+    }
+
+    /// The machine on whose disk a node was last seen.
+    pub fn machine_of(&self, node: NodeId) -> Option<usize> {
+        self.machines.iter().position(|machine| machine.id == Some(node))
     }
 
     pub fn leader_of(&self, group: GroupId) -> Option<usize> {

@@ -10,7 +10,6 @@ use super::{Cluster, RunState};
 use crate::sim::coding::BLOCK;
 use crate::sim::coding::file::SimBlobFile;
 use crate::sim::custody::Custody;
-use crate::sim::status::directories;
 
 /// What faults and jobs have reserved.
 #[derive(Default)]
@@ -24,6 +23,15 @@ pub struct Roster {
     pub needs_calm: bool,
     /// Until this time, a fault lasts that tolerates no other.
     pub exclusive_until_ms: u64,
+}
+
+impl Roster {
+    /// Keeps jobs and other losses away from a machine that lacks its volume, or lets them go on.
+    pub fn reserve(&mut self, at: usize, is_reserved: bool) {
+        self.swapping = is_reserved;
+        self.claimed.retain(|other| *other != at);
+        self.claimed.extend(is_reserved.then_some(at));
+    }
 }
 
 /// The state that a fault or a job may read and change between two ticks.
@@ -71,11 +79,9 @@ impl ClusterAccess<'_> {
 
     /// Whether a damaged blob needs its file on machine `at`.
     pub fn has_last_files(&self, at: usize) -> bool {
-        self.custody.groups.iter().any(|(group, shard)| {
-            self.cluster.decayed.iter().filter(|blob| shard.blobs.contains_key(blob)).any(|blob| {
-                let others = self.intact_voters(*group, *blob).into_iter().filter(|other| *other != at);
-                others.count() < self.files_needed(*group, *blob)
-            })
+        self.custody.blobs().filter(|(_, blob, _)| self.cluster.decayed.contains(blob)).any(|(group, blob, _)| {
+            let others = self.intact_voters(group, blob).into_iter().filter(|other| *other != at);
+            others.count() < self.files_needed(group, blob)
         })
     }
 
@@ -100,7 +106,7 @@ impl ClusterAccess<'_> {
         };
         let is_intact = |at: &usize| {
             let machine = &self.cluster.machines[*at];
-            let is_damaged = directories(group).any(|under| machine.disk.is_damaged(&SimBlobFile::path(under, blob)));
+            let is_damaged = SimBlobFile::paths(group, blob).any(|path| machine.disk.is_damaged(&path));
             machine.id.is_some_and(has_share) && !is_damaged
         };
         (0..self.cluster.machines.len()).filter(is_intact).collect()

@@ -119,15 +119,10 @@ impl UploadedBlobs {
         self.blobs.get(&blob).is_some_and(|upload| upload.began_as_fragments)
     }
 
-    /// The bytes of a blob's upload.
-    pub fn bytes(&self, blob: BlobId) -> Option<&[u8]> {
-        self.blobs.get(&blob)?.bytes.as_deref()
-    }
-
     /// Whether `fragments`, which must be `k` files, decode to the upload.
     pub fn is_rebuilt_by(&self, blob: BlobId, fragments: &[SimBlobFile]) -> bool {
-        let shares: Vec<_> = fragments.iter().filter_map(|file| Some((file.kind()?, file.blocks()))).collect();
-        self.bytes(blob).is_some_and(|upload| arithmetic::decode(upload.len(), &shares).as_deref() == Some(upload))
+        let upload = self.blobs.get(&blob).and_then(|upload| upload.bytes.as_ref());
+        upload.is_some() && rebuild(fragments).as_ref() == upload
     }
 
     pub fn stats(&self) -> SimCodingStats {

@@ -9,7 +9,7 @@ use holdfast_wire::erasure::{CodeWidth, FragmentKind, Seat};
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
 
 use super::BLOCK;
-use crate::sim::cluster::Cluster;
+use crate::sim::cluster::{BLOBS, Cluster, Machine};
 
 const TRAILER: usize = 52;
 const MAGIC: &[u8] = b"HFBLOB\0";
@@ -47,9 +47,8 @@ impl SimBlobFile {
 
     /// The file that a node has of a blob of `group`, if it would survive a power cut and the node would serve it.
     pub fn on(cluster: &Cluster, node: NodeId, group: GroupId, blob: BlobId) -> Option<Self> {
-        // After a split, the file may still be in the parent shard's directory.
-        let mut dirs = (1..=group.0).rev().map(GroupId);
-        let Some(machine) = cluster.machines.iter().find(|machine| machine.id == Some(node)) else {
+        let mut dirs = directories(group);
+        let Some(machine) = cluster.machine_of(node).map(|at| &cluster.machines[at]) else {
             let disk = cluster.lost.get(&node)?;
             return dirs.find_map(|under| Self::under(disk, under, blob));
         };
@@ -72,7 +71,12 @@ impl SimBlobFile {
     /// Where a node keeps a blob in the directory of the shard `under`.
     pub fn path(under: GroupId, blob: BlobId) -> PathBuf {
         let name = blob.to_string();
-        PathBuf::from(format!("/data/blobs/{under}/{}/{name}", &name[..2]))
+        PathBuf::from(format!("{BLOBS}/{under}/{}/{name}", &name[..2]))
+    }
+
+    /// Every path at which a node may have a blob of `group`.
+    pub fn paths(group: GroupId, blob: BlobId) -> impl Iterator<Item = PathBuf> {
+        directories(group).map(move |under| Self::path(under, blob))
     }
 
     /// Which fragment this is; `None` for a copy.
@@ -87,4 +91,20 @@ impl SimBlobFile {
     pub fn blocks(&self) -> &[u8] {
         &self.bytes[..self.end]
     }
+}
+
+impl Machine {
+    pub fn has_file(&self, group: GroupId, blob: BlobId) -> bool {
+        SimBlobFile::paths(group, blob).any(|path| self.disk.len_of(&path).is_some())
+    }
+
+    pub fn intact_files(&self, group: GroupId, blob: BlobId) -> impl Iterator<Item = BlobForm> {
+        let intact = SimBlobFile::paths(group, blob).filter(|path| !self.disk.is_damaged(path));
+        intact.filter_map(|path| Some(SimBlobFile::parse(self.disk.bytes_of(&path)?)?.form))
+    }
+}
+
+/// After a split, a file may still be in the directory of an older shard.
+fn directories(group: GroupId) -> impl Iterator<Item = GroupId> {
+    (1..=group.0).rev().map(GroupId)
 }

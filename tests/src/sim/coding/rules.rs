@@ -8,20 +8,20 @@ use holdfast_wire::id::{BlobId, GroupId, NodeId};
 
 use crate::sim::custody::Shard;
 
+/// Whether these files include a copy, or `k` different fragments of one code.
+pub fn rebuilds(files: impl IntoIterator<Item = BlobForm>) -> bool {
+    let mut kinds = BTreeSet::new();
+    for file in files {
+        let BlobForm::Fragment(kind) = file else { return true };
+        kinds.insert(kind);
+    }
+    kinds.iter().any(|kind| kinds.iter().filter(|other| other.k == kind.k).count() >= usize::from(kind.k.0))
+}
+
 /// *Majority rebuilds*: whether every majority of the voters, who have these files, can rebuild the blob.
 pub fn every_majority_rebuilds(files: &[Option<BlobForm>]) -> bool {
     let mut majorities = (0..1u32 << files.len()).filter(|set| set.count_ones() as usize == files.len() / 2 + 1);
-    majorities.all(|set| {
-        let mut kinds = BTreeSet::new();
-        for (_, file) in files.iter().enumerate().filter(|(at, _)| (set >> at) & 1 == 1) {
-            match file {
-                Some(BlobForm::Copy) => return true,
-                Some(BlobForm::Fragment(kind)) => kinds.extend([*kind]),
-                None => {}
-            }
-        }
-        kinds.iter().any(|kind| kinds.iter().filter(|other| other.k == kind.k).count() >= usize::from(kind.k.0))
-    })
+    majorities.all(|set| rebuilds((0..files.len()).filter(|at| (set >> at) & 1 == 1).filter_map(|at| files[at])))
 }
 
 /// *Seats differ* and *codes stay*, for two successive states of a shard.

@@ -118,16 +118,13 @@ impl Custody {
 
     /// Describes a voter that lacks the very file that is called for, among the blobs that `matters` selects.
     pub fn misfit(&self, cluster: &Cluster, matters: impl Fn(BlobId) -> bool) -> Option<String> {
-        for (group, shard) in &self.groups {
-            for blob in shard.blobs.keys().filter(|blob| matters(**blob)) {
-                for voter in shard.voters.iter().flatten() {
-                    let found = SimBlobFile::on(cluster, *voter, *group, *blob).map(|file| file.form);
-                    let wanted = shard.called_for(*blob, *voter);
-                    if found != wanted {
-                        return Some(format!(
-                            "node {voter} has {found:?} of blob {blob} in group {group}, not {wanted:?}"
-                        ));
-                    }
+        for (group, blob, _) in self.blobs().filter(|(_, blob, _)| matters(*blob)) {
+            let shard = &self.groups[&group];
+            for voter in shard.voters.iter().flatten() {
+                let found = SimBlobFile::on(cluster, *voter, group, blob).map(|file| file.form);
+                let wanted = shard.called_for(blob, *voter);
+                if found != wanted {
+                    return Some(format!("node {voter} has {found:?} of blob {blob} in group {group}, not {wanted:?}"));
                 }
             }
         }
@@ -137,19 +134,14 @@ impl Custody {
     /// Decodes every coded blob from the voters with the highest seats, who have all the parity. There must be no
     /// [`misfit`](Self::misfit).
     pub fn decode_all(&self, cluster: &Cluster) -> Result<(), String> {
-        for (group, shard) in &self.groups {
-            for (blob, row) in shard.blobs.iter().filter(|(_, row)| row.k.is_coded()) {
-                let voters = shard.voters.last().into_iter().flatten();
-                let mut files: Vec<_> =
-                    voters.filter_map(|voter| SimBlobFile::on(cluster, *voter, *group, *blob)).collect();
-                files.sort_by_key(|file| Reverse(file.kind()));
-                files.truncate(row.k.0.into());
-                if !self.uploads.is_rebuilt_by(*blob, &files) {
-                    let forms: Vec<_> = files.iter().map(|file| file.form).collect();
-                    return Err(format!(
-                        "majority rebuilds: blob {blob} of group {group} is not what {forms:?} decode to"
-                    ));
-                }
+        for (group, blob, row) in self.blobs().filter(|(.., row)| row.k.is_coded()) {
+            let voters = self.groups[&group].voters.last().into_iter().flatten();
+            let mut files: Vec<_> = voters.filter_map(|voter| SimBlobFile::on(cluster, *voter, group, blob)).collect();
+            files.sort_by_key(|file| Reverse(file.kind()));
+            files.truncate(row.k.0.into());
+            if !self.uploads.is_rebuilt_by(blob, &files) {
+                let forms: Vec<_> = files.iter().map(|file| file.form).collect();
+                return Err(format!("majority rebuilds: blob {blob} of group {group} is not what {forms:?} decode to"));
             }
         }
         Ok(())

@@ -7,11 +7,10 @@ use holdfast_replica::file::Files;
 use holdfast_wire::id::{BlobId, GroupId};
 
 use super::{Fault, Strike};
-use crate::sim::cluster::{Cluster, name};
+use crate::sim::cluster::{Cluster, names};
 use crate::sim::coding::BLOCK;
 use crate::sim::coding::file::SimBlobFile;
 use crate::sim::plan::Kind;
-use crate::sim::status::directories;
 
 #[derive(Clone, Copy, Debug)]
 enum FileDamage {
@@ -57,18 +56,14 @@ impl Strike<'_, '_> {
         let position = self.rng.next_u64();
         victims.iter().for_each(|at| damage_files(cluster, *at, group, blob, damage, position));
         cluster.decayed.insert(blob);
-
-        let names: Vec<String> = victims.into_iter().map(name).collect();
-        Some(Fault::new(format!("blob {blob} of group {group} is {damage:?} on {}", names.join(" ")), 0))
+        Some(Fault::new(format!("blob {blob} of group {group} is {damage:?} on {}", names(&victims)), 0))
     }
 
     /// Blobs that can be coded are few, so they get half of the faults.
     fn choose_blob(&mut self) -> Option<(GroupId, BlobId)> {
         let len_min = if self.site.cluster.erasure && self.rng.percent(50) { BLOCK as u64 } else { 0 };
-        let mut candidates = Vec::new();
-        for (group, shard) in &self.site.custody.groups {
-            candidates.extend(shard.blobs.iter().filter(|(_, row)| row.len > len_min).map(|(blob, _)| (*group, *blob)));
-        }
+        let large = self.site.custody.blobs().filter(|(.., row)| row.len > len_min);
+        let candidates: Vec<_> = large.map(|(group, blob, _)| (group, blob)).collect();
         (!candidates.is_empty()).then(|| *self.rng.pick(&candidates))
     }
 }
@@ -76,7 +71,7 @@ impl Strike<'_, '_> {
 /// Damages the intact files of a blob on one disk. `position` selects the bit that flips.
 fn damage_files(cluster: &mut Cluster, at: usize, group: GroupId, blob: BlobId, damage: FileDamage, position: u64) {
     let disk = &cluster.machines[at].disk;
-    for path in directories(group).map(|under| SimBlobFile::path(under, blob)) {
+    for path in SimBlobFile::paths(group, blob) {
         let Some(len) = disk.len_of(&path).filter(|len| *len > 0 && !disk.is_damaged(&path)) else { continue };
         let offset = (position % len) as usize;
         let directory = path.parent().expect("blobs lie in directories");

@@ -8,7 +8,7 @@ use holdfast_wire::service::Body;
 
 use super::{Fault, Strike, leaders, running, segments};
 use crate::rng::Rng;
-use crate::sim::cluster::{Cluster, name};
+use crate::sim::cluster::{Cluster, name, names};
 
 /// How long a power cut waits for its moment, in milliseconds.
 const AIM_MS: u64 = 400;
@@ -24,11 +24,8 @@ pub(super) fn black_out(cluster: &mut Cluster, machines: &[usize], outage_ms: u6
         cluster.take_down(at, outage_ms + rng.below(spread_ms));
     }
 
-    let names: Vec<String> = machines.iter().copied().map(name).collect();
-    Some(Fault::new(
-        format!("{} loses power for {outage_ms} ms, torn: {is_torn}", names.join(" ")),
-        outage_ms + spread_ms,
-    ))
+    let event = format!("{} loses power for {outage_ms} ms, torn: {is_torn}", names(machines));
+    Some(Fault::new(event, outage_ms + spread_ms))
 }
 
 /// Waits for `ticks` more ticks once `has_come` has been true.

@@ -73,16 +73,6 @@ fn condemn_log(cluster: &mut Cluster, at: usize, outage_ms: u64) -> SimulatedFil
     machine.disk.clone()
 }
 
-/// Keeps jobs and other losses away from a machine, or lets them go on.
-fn reserve(cluster: &mut Cluster, at: usize, is_reserved: bool) {
-    cluster.roster.swapping = is_reserved;
-    if is_reserved {
-        cluster.roster.claimed.insert(at)
-    } else {
-        cluster.roster.claimed.remove(&at)
-    };
-}
-
 impl ClusterAccess<'_> {
     /// The running machines that may lose their disk. The only node in `peers` would rightly bootstrap a cluster.
     pub(super) fn expendable(&self) -> impl Iterator<Item = usize> {
@@ -136,13 +126,13 @@ impl Strike<'_, '_> {
 
         let disk = condemn_log(cluster, at, self.outage_ms);
         disk.corrupt(segment, |bytes| bytes[offset] ^= 1 << (offset % 8)).expect("it was just read");
-        reserve(cluster, at, true);
+        cluster.roster.reserve(at, true);
 
         let has_tried =
             move |cluster: &Cluster| cluster.machines[at].died.lock().is_some() || cluster.node_id(at).is_some();
         let event = format!("byte {offset} of {} rots while {} is stopped", segment.display(), name(at));
         Some(Fault::new(event, REPORTED_MS).or_until(has_tried).then(move |cluster, _| {
-            reserve(cluster, at, false);
+            cluster.roster.reserve(at, false);
             let why = cluster.machines[at].died.lock().take()?;
             cluster.wipe(at);
             Some(Fault::new(format!("{} is replaced: {why}", name(at)), 0))
@@ -193,7 +183,7 @@ impl Strike<'_, '_> {
         let at = self.expendable()?;
         self.exclude_others(ROLLBACK_MS + 100)?;
         self.excuse(at, 2 * ROLLBACK_MS);
-        reserve(self.site.cluster, at, true);
+        self.site.cluster.roster.reserve(at, true);
 
         let mishap =
             *self.rng.pick(&[BlobsRolledBack, BlobsLost, DataRolledBack, BlobsSwapped, DataLost, BlobsUnmounted]);
@@ -209,7 +199,7 @@ impl Strike<'_, '_> {
 
 /// The operator puts the `right` disks back, or gives up and mounts an empty one.
 fn mend_disks(cluster: &mut Cluster, at: usize, right: Option<Volume>, rng: &mut Rng) -> Option<Fault> {
-    reserve(cluster, at, false);
+    cluster.roster.reserve(at, false);
     let right = right?;
     cluster.take_down(at, 0);
 

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 
 use super::JobContext;
 use crate::rng::Rng;
-use crate::sim::cluster::name;
+use crate::sim::cluster::{ClusterAccess, name};
 use crate::sim::plan::Kind;
 use crate::sim::setup::{MACHINES_MAX, NODES_MAX};
 
@@ -56,16 +56,11 @@ impl JobContext {
             (0..count.min(room)).map(|_| site.cluster.add()).collect::<Vec<_>>()
         });
         for at in added.await {
-            let subject = format!("add {}", name(at));
-            while self
-                .with_cluster(move |site| {
-                    site.cluster.machines[at].id.is_none() && !site.cluster.roster.claimed.contains(&at)
-                })
-                .await
-            {
-                self.wait(&subject, "it has not joined").await;
-            }
-            self.conclude(&subject, "joined");
+            let obstacle = move |site: &ClusterAccess<'_>| {
+                let is_claimed = site.cluster.roster.claimed.contains(&at);
+                (site.cluster.machines[at].id.is_none() && !is_claimed).then(|| "it has not joined".to_owned())
+            };
+            self.await_cluster(&format!("add {}", name(at)), obstacle).await;
         }
     }
 

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use holdfast_wire::erasure::{CodeWidth, ErasureRefusal};
-use holdfast_wire::id::{BlobId, GroupId, NodeId};
+use holdfast_wire::id::{BlobId, GroupId, NodeId, RequestId};
 use holdfast_wire::request::{RootRefusal, RootRequest};
 use tokio::time::sleep;
 
@@ -77,16 +77,13 @@ impl JobContext {
 
     /// `holdfast cluster erasure on` or `off`.
     pub(super) async fn switch(&self, enabled: bool) -> Result<(), String> {
-        let request = request_id(self.now_ms().await);
-        let decided = decide(&self.admin, RootRequest::SetErasure { request, enabled }).await;
-        self.note(format!("erasure {}: {decided:?}", if enabled { "on" } else { "off" }));
+        let decided = self.ask_root(|request| RootRequest::SetErasure { request, enabled }).await;
         decided.map_err(|refusal| format!("liveness: the switch of erasure coding was refused: {refusal}"))
     }
 
     async fn raise_replicas(&self) -> Result<(), String> {
         self.grow(usize::from(GROWN_VOTERS) - 3).await;
-        let request = request_id(self.now_ms().await);
-        let raised = decide(&self.admin, RootRequest::SetReplicas { request, replicas: GROWN_VOTERS }).await;
+        let raised = self.ask_root(|request| RootRequest::SetReplicas { request, replicas: GROWN_VOTERS }).await;
         raised.map_err(|refusal| format!("liveness: {GROWN_VOTERS} replicas were refused: {refusal}"))?;
         self.await_cluster("growth", |site| {
             let small = site.custody.voter_sets().find(|voters| voters.len() < GROWN_VOTERS.into());
@@ -134,13 +131,14 @@ impl JobContext {
         let three_left = self.with_cluster(|site| site.size() == 3).await;
         let leaving = if three_left { self.claim(1, .., rng).await.pop() } else { None };
         let Some((at, id)) = leaving else { return self.switch(false).await };
-        let removed = self.remove_at_once(id).await;
+        let remove_at_once = || self.ask_root(move |request| RootRequest::RemoveNode { request, node: id });
+        let removed = remove_at_once().await;
         if removed != Err(RootRefusal::Erasure(ErasureRefusal::FewerVoters)) {
             return Err(format!("seats differ: removing node {id} without a successor has the outcome {removed:?}"));
         }
         self.switch(false).await?;
         // The map may now ask for two voters, but the shard must keep three until it has no fragments.
-        if self.remove_at_once(id).await.is_ok() {
+        if remove_at_once().await.is_ok() {
             let subject = &format!("remove {}", name(at));
             sleep(SHORT_OF_VOTERS).await;
             self.with_cluster(move |site| site.cluster.stop(at)).await;
@@ -153,19 +151,20 @@ impl JobContext {
         Ok(())
     }
 
-    /// Asks the root group to remove a node, without the checks of `holdfast cluster remove`.
-    async fn remove_at_once(&self, node: NodeId) -> Result<(), RootRefusal> {
-        let request = request_id(self.now_ms().await);
-        let removed = decide(&self.admin, RootRequest::RemoveNode { request, node }).await;
-        self.note(format!("remove node {node} at once: {removed:?}"));
-        removed
+    /// Sends a request to the root group, without the checks of a command.
+    async fn ask_root(&self, request: impl FnOnce(RequestId) -> RootRequest) -> Result<(), RootRefusal> {
+        // No two calls in a row get the same time.
+        let request = request(request_id(self.with_cluster(|site| site.cluster.now_ms()).await));
+        let decided = decide(&self.admin, request.clone()).await;
+        self.note(format!("{request:?}: {decided:?}"));
+        decided
     }
 
     /// Waits until the large blobs that exist now have the code of their shard's voters, and only its fragments.
     async fn await_fragments(&self) {
         let large = self.with_cluster(|site| {
-            let rows = site.custody.groups.values().flat_map(|shard| &shard.blobs);
-            rows.filter(|(_, row)| row.len > BLOCK as u64).map(|(blob, _)| *blob).collect::<BTreeSet<BlobId>>()
+            let large = site.custody.blobs().filter(|(.., row)| row.len > BLOCK as u64);
+            large.map(|(_, blob, _)| blob).collect::<BTreeSet<BlobId>>()
         });
         let large = large.await;
         self.await_cluster("coding", move |site| {
@@ -203,10 +202,5 @@ impl JobContext {
                 None => return self.conclude(subject, "done"),
             }
         }
-    }
-
-    /// The time of the simulation. No two calls in a row get the same.
-    async fn now_ms(&self) -> u64 {
-        self.with_cluster(|site| site.cluster.now_ms()).await
     }
 }

@@ -42,8 +42,8 @@ impl ClusterAccess<'_> {
         {
             return None;
         }
-        self.cluster.roster.claimed.insert(at);
-        (self.cluster.roster.swapping, self.cluster.roster.needs_calm) = (true, needs_calm);
+        self.cluster.roster.reserve(at, true);
+        self.cluster.roster.needs_calm = needs_calm;
         self.cluster.kill(at);
         let old = self.cluster.wipe(at);
         self.cluster.start(at);
@@ -88,8 +88,8 @@ impl JobContext {
             |()| format!("replacement: {subject}, and replaced a node without which a group has no majority");
         self.conclude(subject, outcome.map_err(locked_out)?);
         self.with_cluster(move |site| {
-            site.cluster.roster.claimed.remove(&at);
-            (site.cluster.roster.swapping, site.cluster.roster.needs_calm) = (false, false);
+            site.cluster.roster.reserve(at, false);
+            site.cluster.roster.needs_calm = false;
         })
         .await;
         Ok(())

@@ -7,9 +7,8 @@ use holdfast_replica::file::Files;
 use holdfast_wire::id::{BlobId, GroupId};
 
 use super::{Simulation, Slot, WHOLE_WITHIN};
-use crate::sim::cluster::name;
+use crate::sim::cluster::{name, names};
 use crate::sim::coding::file::SimBlobFile;
-use crate::sim::status::directories;
 
 /// The pause between two requests for the status, in milliseconds.
 const POLL_MS: u64 = 200;
@@ -35,8 +34,7 @@ impl Simulation {
         victims.iter().for_each(|at| self.cluster.take_down(*at, u64::MAX));
 
         let (archive, router) = (self.archive.clone(), router.clone());
-        let names: Vec<String> = victims.iter().copied().map(name).collect();
-        let served = self.on_clients(&format!("the archive is served without {names:?}"), async move {
+        let served = self.on_clients(&format!("the archive is served without [{}]", names(&victims)), async move {
             archive.add_one().await;
             archive.read_first(archive.acknowledged(), &router).await
         });
@@ -66,8 +64,8 @@ impl Simulation {
     /// Destroys files of an object while all nodes are stopped, until it depends on a voter that stays down. The status
     /// must name the object, but call it lost only when that voter has returned without its file.
     pub(super) fn lose_an_object(&mut self, admin: &Admin) -> Result<(), String> {
-        let shards = self.custody.groups.iter().filter(|(_, shard)| shard.voters.iter().all(|set| set.len() > 2));
-        let rows = shards.flat_map(|(group, shard)| shard.blobs.iter().map(move |(blob, row)| (*group, *blob, *row)));
+        let is_spread = |group: &GroupId| self.custody.groups[group].voters.iter().all(|set| set.len() > 2);
+        let rows = self.custody.blobs().filter(|(group, ..)| is_spread(group));
         let objects = rows.filter_map(|(group, blob, row)| Some((self.archive.object_of(blob)?, group, blob, row)));
         let (object, group, blob, row) =
             objects.max_by_key(|(.., row)| row.len).ok_or("inconclusive: the archive has no object to lose")?;
@@ -109,7 +107,7 @@ impl Simulation {
     fn destroy(&self, at: usize, group: GroupId, blob: BlobId) {
         let files = self.cluster.machines[at].disk.process();
         // Most of these directories do not have the file.
-        directories(group).for_each(|under| drop(files.remove_file(&SimBlobFile::path(under, blob))));
+        SimBlobFile::paths(group, blob).for_each(|path| drop(files.remove_file(&path)));
     }
 
     /// Requests the status as an operator does, until it `agrees`.

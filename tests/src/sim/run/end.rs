@@ -9,6 +9,7 @@ use super::{Simulation, WHOLE_WITHIN};
 use crate::check::CheckResult;
 use crate::check::replicas::{self, Replica};
 use crate::sim::cluster::{Cluster, name};
+use crate::sim::host::paused_runtime;
 use crate::sim::plan::{Kind, Setting};
 
 /// How often all files are compared with the seats and codes, in milliseconds.
@@ -42,9 +43,7 @@ impl Simulation {
             let machine = &self.cluster.machines[at];
             let (files, engine) = (Arc::new(machine.disk.clone()), Arc::new(machine.engine.clone()));
             let clock = Arc::new(machine.clock.clone());
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
-            let runtime = runtime.expect("a runtime without I/O needs nothing that could be missing");
-            let report = runtime.block_on(verify(files, Path::new("/data"), engine, clock));
+            let report = paused_runtime().block_on(verify(files, Path::new("/data"), engine, clock));
             let replica = Replica::new(&name(at), report);
             if let CheckResult::Violated(found) | CheckResult::Undecided(found) = replicas::sound(&[replica]) {
                 return Err(format!("sound: {}", found.join("; ")));
@@ -58,7 +57,7 @@ impl Simulation {
     /// coding, every voter must have the very file that is called for, and the fragments must decode to the uploads.
     pub fn agreement(&mut self) -> Result<(), String> {
         let whole = |cluster: &Cluster| {
-            let statuses: Vec<_> = (0..cluster.machines.len()).flat_map(|at| cluster.statuses(at)).collect();
+            let statuses: Vec<_> = cluster.members().map(|(_, status)| status).collect();
             let replicas = cluster.plan[Setting::Replicas] as usize;
             let has_room = cluster.enabled_machines().count() >= replicas
                 && !cluster.plan.has_any(&[Kind::Domains, Kind::Shrink, Kind::Turnover, Kind::Recode]);

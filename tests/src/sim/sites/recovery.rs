@@ -91,7 +91,7 @@ impl SitesOperator {
 /// Whether the first node may still reference blobs that the others have deleted.
 fn first_may_lag(cluster: &Cluster) -> bool {
     let first = cluster.statuses(0);
-    let mut all = (0..cluster.machines.len()).flat_map(|at| cluster.statuses(at));
+    let mut all = cluster.members().map(|(_, status)| status);
     !cluster.is_ready()
         || all.any(|other| !first.iter().any(|own| own.group == other.group && own.applied >= other.applied))
 }

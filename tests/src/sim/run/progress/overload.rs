@@ -119,8 +119,7 @@ impl Simulation {
     }
 
     fn check_abandoned_files(&self) -> Result<(), String> {
-        let blobs = self.custody.groups.values().flat_map(|shard| shard.blobs.keys());
-        let referenced: BTreeSet<String> = blobs.map(ToString::to_string).collect();
+        let referenced: BTreeSet<String> = self.custody.blobs().map(|(_, blob, _)| blob.to_string()).collect();
         let files: Vec<_> = (0..self.cluster.machines.len()).flat_map(|at| self.cluster.blob_files(at)).collect();
         let names = files.iter().filter_map(|path| path.file_name()?.to_str());
         let abandoned = names.filter(|name| !referenced.contains(*name)).count();
