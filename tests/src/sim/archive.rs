@@ -6,21 +6,22 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt, stream};
 use holdfast_cluster::router::{RequestModes, RouteError, Router, RouterOptions, UploadedBlob};
 use holdfast_wire::bucket::{AckMode, Bucket};
-use holdfast_wire::condition::{ReadCondition, WriteCondition};
-use holdfast_wire::id::{BlobId, BucketName, ObjectKey};
+use holdfast_wire::condition::WriteCondition;
+use holdfast_wire::id::{BlobId, ObjectKey};
 use holdfast_wire::object::{Attributes, NewBody};
-use holdfast_wire::placement::{self, Placement};
-use holdfast_wire::request::{GetObject, PutObject, RangeSpec, Request, RootRefusal, TrailingField, Write};
+use holdfast_wire::placement;
+use holdfast_wire::request::{PutObject, Request, TrailingField, Write};
 use holdfast_wire::service::Body;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::plan::{Kind, Plan, Setting};
+use super::handle::Handle;
+use super::journal::{PREPARATION, Stage};
+use super::plan::{Kind, Setting};
 use crate::body;
 use crate::rng::Rng;
 
@@ -45,26 +46,19 @@ const READ_WITHIN: Duration = Duration::from_secs(20);
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// The record of written objects. Clones share their state.
-#[derive(Clone)]
-pub struct Archive(Arc<Mutex<State>>, Arc<Plan>);
+#[derive(Clone, Default)]
+pub struct Archive(Arc<Mutex<State>>);
 
 #[derive(Default)]
 struct State {
-    /// One blob in so many is large, if any is.
-    large_every: Option<u64>,
-    /// Whether the leader receives blobs whole and distributes them, as it does for the gateway in its own process.
-    through_leader: bool,
     /// Set once the bucket exists.
-    target: Option<(Router, Arc<Bucket>)>,
+    target: Option<(Handle, Arc<Bucket>)>,
     paused: bool,
     next: u64,
     acknowledged: Vec<u64>,
     /// The key of each acknowledged blob.
     keys: BTreeMap<BlobId, u64>,
     acked_by_all: Vec<BlobId>,
-    filled: bool,
-    finishing: bool,
-    ended: bool,
 }
 
 /// An object whose blob is uploaded, and not referenced yet.
@@ -77,14 +71,6 @@ pub struct PendingWrite {
 }
 
 impl Archive {
-    pub fn new(plan: &Plan) -> Self {
-        let has_large = plan.has_any(&[Kind::Erasure, Kind::Rearrange, Kind::Restore]);
-        let large_every = has_large.then(|| LARGE_PACE_MS.div_ceil(plan[Setting::UploadMs]));
-        // The lowest three bits of the seed select the script.
-        let through_leader = plan.has(Kind::Recode) && plan.seed / 8 % 2 == 1;
-        Self(Arc::new(Mutex::new(State { large_every, through_leader, ..State::default() })), Arc::new(plan.clone()))
-    }
-
     /// The number of acknowledged objects.
     pub fn acknowledged(&self) -> usize {
         self.0.lock().acknowledged.len()
@@ -93,11 +79,6 @@ impl Archive {
     /// Suspends or resumes the uploads.
     pub fn pause(&self, paused: bool) {
         self.0.lock().paused = paused;
-    }
-
-    /// Whether the backlog is written.
-    pub fn is_filled(&self) -> bool {
-        self.0.lock().filled
     }
 
     /// Returns the blobs that were acknowledged with `ack=all` since the last call.
@@ -110,31 +91,24 @@ impl Archive {
         self.0.lock().keys.get(&blob).map(|number| format!("s3://archive/{number}"))
     }
 
-    /// Stops the uploads.
-    pub fn finish(&self) {
-        self.0.lock().finishing = true;
-    }
-
-    pub fn has_ended(&self) -> bool {
-        self.0.lock().ended
-    }
-
-    /// Writes the backlog, and uploads until [`finish`](Self::finish).
-    pub async fn write(self, router: Router) {
-        let pause = Duration::from_millis(self.1[Setting::UploadMs]);
-        let bucket = create_bucket(&router, "archive").await;
-        self.0.lock().target = Some((router.clone(), bucket.clone()));
-        let backlog = (0..self.1[Setting::Backlog]).map(|_| self.put(AckMode::Majority, Duration::ZERO));
+    /// Writes the backlog, and uploads until the clients finish.
+    pub async fn write(self, handle: Handle) -> Result<(), String> {
+        let Handle { plan, journal, .. } = &handle;
+        let pause = Duration::from_millis(plan[Setting::UploadMs]);
+        let bucket = handle.provide_bucket("archive").await;
+        self.0.lock().target = Some((handle.clone(), bucket));
+        let backlog = (0..plan[Setting::Backlog]).map(|_| self.put(AckMode::Majority, Duration::ZERO));
         stream::iter(backlog.collect::<Vec<_>>()).buffer_unordered(PARALLEL).collect::<Vec<_>>().await;
-        self.0.lock().filled = true;
+        journal.end(PREPARATION);
+
         let mut writers = vec![(AckMode::Majority, pause, 0)];
-        writers.extend(self.1.has(Kind::AckAll).then_some((AckMode::All, pause * ALL_RARER, 0)));
+        writers.extend(plan.has(Kind::AckAll).then_some((AckMode::All, pause * ALL_RARER, 0)));
         writers.extend((0..STALLING).map(|_| (AckMode::Majority, pause, STALL_MAX_MS)));
         let writers = writers.into_iter().zip(0..).map(|((ack, pause, stall_max_ms), number)| {
             let archive = &self;
-            let mut rng = Rng::new(self.1.seed ^ number << 32);
+            let mut rng = Rng::new(plan.seed ^ number << 32);
             async move {
-                while !archive.0.lock().finishing {
+                while journal.stage() < Stage::Finishing {
                     if !archive.0.lock().paused {
                         archive.put(ack, Duration::from_millis(rng.below(stall_max_ms + 1))).await;
                     }
@@ -143,7 +117,7 @@ impl Archive {
             }
         });
         join_all(writers).await;
-        self.0.lock().ended = true;
+        Ok(())
     }
 
     /// Uploads one more object, however many attempts that takes.
@@ -155,28 +129,34 @@ impl Archive {
         }
     }
 
-    /// Reads the first `count` acknowledged objects. `router` may be that of a restored cluster.
-    pub async fn read_first(&self, count: usize, router: &Router) -> Result<(), String> {
+    /// Reads the first `count` acknowledged objects. `handle` may be that of a restored cluster.
+    pub async fn read_first(&self, count: usize, handle: &Handle) -> Result<(), String> {
         if count == 0 {
             return Ok(());
         }
 
         let (_, bucket) = self.target();
         let numbers = self.0.lock().acknowledged[..count].to_vec();
-        let reads: Vec<_> = numbers.iter().map(|number| read(router, &bucket, *number, self.len_of(*number))).collect();
+        let reads: Vec<_> = numbers.iter().map(|number| read(handle, &bucket, *number, self.len_of(*number))).collect();
         stream::iter(reads).buffer_unordered(PARALLEL).try_collect().await
     }
 
+    /// One blob in so many is large, if any is.
+    fn large_every(&self) -> Option<u64> {
+        let plan = self.target().0.plan;
+        let has_large = plan.has_any(&[Kind::Erasure, Kind::Rearrange, Kind::Restore]);
+        has_large.then(|| LARGE_PACE_MS.div_ceil(plan[Setting::UploadMs]))
+    }
+
     fn len_of(&self, number: u64) -> usize {
-        let large =
-            self.0.lock().large_every.is_some_and(|every| number <= LARGE_FIRST || number.is_multiple_of(every));
+        let large = self.large_every().is_some_and(|every| number <= LARGE_FIRST || number.is_multiple_of(every));
         if large { *Rng::new(number).pick(&LARGE_LENS) } else { LEN }
     }
 
     /// A failed write guarantees nothing, and its key is not reused.
     async fn put(&self, ack: AckMode, stall: Duration) {
         let Some(pending) = self.upload(self.next_number(1)).await else { return };
-        while pending.uploaded_at.elapsed() < stall && !self.0.lock().finishing {
+        while pending.uploaded_at.elapsed() < stall && self.target().0.journal.stage() < Stage::Finishing {
             sleep(RETRY_DELAY).await;
         }
         self.commit_with(pending, ack).await;
@@ -184,8 +164,7 @@ impl Archive {
 
     /// Uploads a blob that is large enough to be coded, even while the archive is paused. Returns `None` if that fails.
     pub async fn upload_large(&self) -> Option<PendingWrite> {
-        let every = self.0.lock().large_every?;
-        self.upload(self.next_number(every)).await
+        self.upload(self.next_number(self.large_every()?)).await
     }
 
     /// Sends the write that references an uploaded blob.
@@ -199,15 +178,15 @@ impl Archive {
         state.next
     }
 
-    fn target(&self) -> (Router, Arc<Bucket>) {
+    fn target(&self) -> (Handle, Arc<Bucket>) {
         self.0.lock().target.clone().expect("the bucket is created before the first upload")
     }
 
     async fn upload(&self, number: u64) -> Option<PendingWrite> {
-        let (router, bucket) = self.target();
+        let (Handle { router, plan, .. }, bucket) = self.target();
         let body = Body::from(body::make(number, self.len_of(number)));
-        let through_leader = self.0.lock().through_leader;
-        let uploaded = match through_leader {
+        // The lowest three bits of the seed select the script.
+        let uploaded = match plan.has(Kind::Recode) && plan.seed / 8 % 2 == 1 {
             true => upload_through_leader(&router, &bucket, number, body).await?,
             false => router.upload(&bucket, &key(number), body).await.ok()?,
         };
@@ -215,7 +194,8 @@ impl Archive {
     }
 
     async fn commit_with(&self, PendingWrite { number, blob, name_by, uploaded_at }: PendingWrite, ack: AckMode) {
-        let ((router, bucket), key) = (self.target(), key(number));
+        let (Handle { router, .. }, bucket) = self.target();
+        let key = key(number);
         let put = PutObject {
             bucket: bucket.id,
             key: key.clone(),
@@ -237,8 +217,8 @@ impl Archive {
     }
 }
 
-/// Sends a whole body to the shard's leader, once. The clients' host has no replica, so its router would send the
-/// fragments itself.
+/// Sends a whole body to the shard's leader, once, as the gateway in its process does. The clients' host has no replica,
+/// so its router would send the fragments itself.
 async fn upload_through_leader(router: &Router, bucket: &Bucket, number: u64, body: Body) -> Option<UploadedBlob> {
     let view = router.membership().view();
     let group = view.shard_of(placement::hash(bucket.id, bucket.placement, &key(number)))?;
@@ -251,54 +231,17 @@ async fn upload_through_leader(router: &Router, bucket: &Bucket, number: u64, bo
     Some(UploadedBlob { id: blob, name_by: Instant::now() + patience })
 }
 
-/// Creates a bucket whose keys spread over all shards, however long that takes.
-pub async fn create_bucket(router: &Router, name: &str) -> Arc<Bucket> {
-    let (owner, name): (String, BucketName) = (name.to_owned(), name.parse().expect("a bucket's name"));
-    loop {
-        match router
-            .create_bucket(name.clone(), owner.clone(), Placement::WholeKey, Vec::new(), (false, Vec::new()))
-            .await
-        {
-            Ok(bucket) => return bucket,
-            Err(RouteError::Root(RootRefusal::BucketExists(bucket))) => return Arc::new(*bucket),
-            Err(_) => sleep(RETRY_DELAY).await,
-        }
-    }
-}
-
-/// The bytes of an object, by a strong read; `None` if there is none.
-async fn get(router: &Router, bucket: &Bucket, key: &ObjectKey) -> Result<Option<Vec<u8>>, RouteError> {
-    let get = GetObject {
-        bucket: bucket.id,
-        key: key.clone(),
-        head: false,
-        range: RangeSpec::All,
-        condition: ReadCondition::default(),
-        version: None,
-        seq: None,
-    };
-    match router.get(bucket, RequestModes::default(), get).await {
-        Ok(got) => {
-            let body: Vec<Bytes> =
-                got.body.try_collect().await.map_err(|error| RouteError::SlowDown(error.to_string()))?;
-            Ok(Some(body.concat()))
-        }
-        Err(RouteError::Absent(_)) => Ok(None),
-        Err(error) => Err(error),
-    }
-}
-
 fn key(number: u64) -> ObjectKey {
     number.to_string().try_into().expect("a key")
 }
 
-async fn read(router: &Router, bucket: &Bucket, number: u64, len: usize) -> Result<(), String> {
+async fn read(handle: &Handle, bucket: &Bucket, number: u64, len: usize) -> Result<(), String> {
     let deadline = Instant::now() + READ_WITHIN;
     let why = loop {
-        match get(router, bucket, &key(number)).await {
-            Ok(Some(bytes)) if bytes == body::make(number, len) => return Ok(()),
-            Ok(Some(_)) => break "has different bytes".to_owned(),
-            Ok(None) => break "does not exist".to_owned(),
+        match handle.read(bucket, key(number).as_str(), None).await {
+            Ok(bytes) if bytes == body::make(number, len) => return Ok(()),
+            Ok(_) => break "has different bytes".to_owned(),
+            Err(RouteError::Absent(_)) => break "does not exist".to_owned(),
             Err(error) if Instant::now() > deadline => break format!("cannot be read: {error}"),
             Err(_) => sleep(RETRY_DELAY).await,
         }

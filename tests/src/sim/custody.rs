@@ -72,16 +72,15 @@ impl Custody {
         self.groups.iter().flat_map(|(group, shard)| shard.blobs.iter().map(|(blob, row)| (*group, *blob, *row)))
     }
 
-    /// Checks the changes of the last tick, and returns the voter changes for the trace. `furthest` has each group's
-    /// highest applied index and a machine that has reached it. `acked_by_all` has the blobs just acknowledged with
-    /// `ack=all`.
+    /// Checks the changes of the last tick. `furthest` has each group's highest applied index and a machine that has
+    /// reached it. `acked_by_all` has the blobs just acknowledged with `ack=all`.
     pub fn check(
         &mut self,
         cluster: &Cluster,
         furthest: &BTreeMap<GroupId, (u64, usize)>,
         acked_by_all: Vec<BlobId>,
-    ) -> Result<Vec<String>, String> {
-        let (mut events, fragments) = (Vec::new(), self.uploads.check(cluster)?);
+    ) -> Result<(), String> {
+        let fragments = self.uploads.check(cluster)?;
         for (&group, &(applied, at)) in furthest {
             if self.groups.get(&group).map_or(0, |shard| shard.applied) == applied {
                 continue;
@@ -89,12 +88,14 @@ impl Custody {
             let shard = read(cluster, at, group, applied)?;
             let before = self.groups.insert(group, shard).unwrap_or_default();
             if cluster.erasure {
-                events.extend(self.check_coding(cluster, group, &before)?);
+                self.check_coding(cluster, group, &before)?;
             }
             let shard = &self.groups[&group];
             let moved = shard.voters != before.voters;
             if moved {
-                events.push(format!("group {group} has the voters {} at entry {applied}", text(&shard.voters)));
+                cluster
+                    .journal
+                    .note(format!("group {group} has the voters {} at entry {applied}", text(&shard.voters)));
             }
             let when = match before.applied {
                 0 => "when the shard began",
@@ -117,7 +118,7 @@ impl Custody {
                 self.check_blobs(cluster, &deleted, &format!("when {} deleted a file", name(at)))?;
             }
         }
-        Ok(events)
+        Ok(())
     }
 
     /// Checks every blob.

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use tokio::runtime::{Builder, Runtime};
-use tokio::task::LocalSet;
+use tokio::task::{JoinHandle, LocalSet};
 
 /// A host, which is idle unless it has a process.
 pub struct Host {
@@ -62,6 +62,11 @@ impl Host {
         if let Some(runtime) = &self.runtime {
             runtime.spawn(work);
         }
+    }
+
+    /// Like [`spawn`](Self::spawn), on a host that is never killed.
+    pub fn spawn_task<T: Send + 'static>(&self, work: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
+        self.runtime.as_ref().expect("the host runs").spawn(work)
     }
 
     pub fn spawn_local(&mut self, work: impl Future<Output = ()> + 'static) {

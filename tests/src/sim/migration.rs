@@ -2,18 +2,16 @@
 //! buckets. The unversioned one is migrated under load, and the versioned one stays remote. A third bucket with version
 //! histories, which nobody changes, is migrated too and compared with its source.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast::Admin;
 use holdfast::migration::{self, AbortMigrationRequest, FinishMigrationRequest, MigrationView};
-use holdfast::remote::{self, RemoteSpec};
+use holdfast::remote;
 use http::Method;
-use parking_lot::Mutex;
 use tokio::time::sleep;
 
 use super::cluster::keys;
-use super::meetings::Meetings;
+use super::handle::{Handle, remote_spec};
+use super::journal::PREPARATION;
 use super::plan::Kind;
 use super::retry::{RETRY_DELAY, call, persist};
 use super::source::SOURCE_ADDRESS;
@@ -27,34 +25,19 @@ const REMOTE: &str = "source";
 /// The bucket with version histories.
 const HISTORIES: &str = "histories";
 
-/// What the operator has seen.
-#[derive(Default)]
-pub struct MigrationLog {
-    /// Lines for the trace.
-    pub events: Vec<String>,
-    /// Set when both migrations are finished and checked.
-    pub result: Option<Result<(), String>>,
-}
-
-#[derive(Clone)]
 pub struct MigrationOperator {
-    admin: Admin,
-    plan: Plan,
-    meetings: Meetings,
-    pub log: Arc<Mutex<MigrationLog>>,
+    pub handle: Handle,
+    /// The standard workload.
+    pub plan: Plan,
 }
 
 impl MigrationOperator {
-    pub fn new(admin: Admin, plan: Plan, meetings: Meetings) -> Self {
-        Self { admin, plan, meetings, log: Arc::default() }
-    }
-
     fn client(&self, address: &str) -> Raw {
         Raw::over(self.plan.net.clone(), address, keys(), self.plan.timeout)
     }
 
     /// Creates the buckets in the source, and attaches them.
-    pub async fn attach(&self) {
+    async fn attach(&self) {
         let (mut source, mut rng) = (self.client(SOURCE_ADDRESS), Rng::new(self.plan.seed));
         let histories = Plan { versions: Some(HISTORIES.to_owned()), ..self.plan.clone() };
         for preparation in self.plan.preparations().into_iter().chain(histories.preparations()) {
@@ -65,26 +48,27 @@ impl MigrationOperator {
             let put = object(Method::PUT).body(body::make(id, *rng.pick(&[0, 100, 70_000])));
             call(&mut source, if rng.percent(25) { object(Method::DELETE) } else { put }).await;
         }
-        let (endpoint, keys) = (format!("http://{SOURCE_ADDRESS}"), keys());
-        let spec =
-            RemoteSpec { endpoint, access_key: keys.access.clone(), secret_key: keys.secret, ..RemoteSpec::default() };
-        persist(|| remote::set(&self.admin, REMOTE, &spec, true)).await;
+        let spec = remote_spec(format!("http://{SOURCE_ADDRESS}"), keys());
+        persist(|| remote::set(&self.handle.admin, REMOTE, &spec, true)).await;
         for bucket in [self.plan.bucket.as_str(), HISTORIES].into_iter().chain(self.plan.versions.as_deref()) {
-            persist(|| remote::bucket::create(&self.admin, bucket, &keys.access, REMOTE, Some(bucket))).await;
+            persist(|| remote::bucket::create(&self.handle.admin, bucket, &spec.access_key, REMOTE, Some(bucket)))
+                .await;
         }
     }
 
-    /// Migrates both buckets, and leaves the result in the log.
-    pub async fn run(self) {
+    pub async fn run(self) -> Result<(), String> {
+        self.attach().await;
+        self.handle.journal.end(PREPARATION);
+
         let rng = |salt| Rng::new(self.plan.seed ^ salt);
         tokio::join!(self.migrate(&self.plan.bucket, rng(1 << 40)), self.migrate(HISTORIES, rng(2 << 40)));
         let (theirs, ours) = (self.versions(SOURCE_ADDRESS).await, self.versions(&self.plan.gateways[0]).await);
-        let differs = || format!("the source has the versions {theirs:?}, but the cluster has {ours:?}");
-        self.log.lock().result = Some((theirs == ours && ours.len() >= 40).then_some(()).ok_or_else(differs));
+        let differs = || format!("migration: the source has the versions {theirs:?}, but the cluster has {ours:?}");
+        (theirs == ours && ours.len() >= 40).then_some(()).ok_or_else(differs)
     }
 
     async fn migrate(&self, bucket: &str, mut rng: Rng) {
-        let (admin, start) = (&self.admin, Default::default());
+        let (admin, start) = (&self.handle.admin, Default::default());
         sleep(Duration::from_millis(rng.below(1500))).await;
         if rng.percent(30) {
             persist(|| migration::start(admin, bucket, &start)).await;
@@ -114,19 +98,17 @@ impl MigrationOperator {
 
     /// Waits until the gateways have no more work to do.
     async fn wait(&self, bucket: &str) -> MigrationView {
-        let mut last = String::new();
         loop {
-            let view = persist(|| migration::show(&self.admin, bucket)).await;
+            let view = persist(|| migration::show(&self.handle.admin, bucket)).await;
             let MigrationView { stage, differences, refusal, waiting, .. } = &view;
             let state = format!("{bucket} is {stage}: {:?} {refusal:?} {waiting:?}", differences.named);
-            if state != last {
-                self.log.lock().events.push(state.clone());
+            if self.handle.journal.wait(bucket, &state) {
+                self.handle.journal.note(state);
             }
             if !view.working {
                 return view;
             }
-            self.meetings.record(Kind::Migration);
-            last = state;
+            self.handle.journal.record(Kind::Migration);
             sleep(RETRY_DELAY).await;
         }
     }

@@ -129,7 +129,7 @@ impl Cluster {
         self.level_disks(false);
     }
 
-    /// Changes the speed of some disks, and returns a line for the trace.
+    /// Changes the speed of some disks, and describes that for the trace.
     pub fn throttle(&mut self, machines: impl IntoIterator<Item = usize>, speed: DiskSpeed) -> String {
         let machines = Vec::from_iter(machines);
         machines.iter().for_each(|at| self.machines[*at].device.set_speed(speed));
@@ -232,9 +232,8 @@ impl Cluster {
         });
     }
 
-    /// Starts the processes that are due, and returns the events. A process may fail only for a fault of its disk.
-    pub fn supervise(&mut self) -> Result<Vec<String>, String> {
-        let mut events = Vec::new();
+    /// Starts the processes that are due. A process may fail only for a fault of its disk.
+    pub fn supervise(&mut self) -> Result<(), String> {
         for at in 0..self.machines.len() {
             let machine = &self.machines[at];
             if machine.run_state != RunState::Enabled || machine.host.runs() || self.elapsed_ms < machine.down_until_ms
@@ -247,15 +246,15 @@ impl Cluster {
                 if self.elapsed_ms > machine.excused_until_ms {
                     return Err(format!("no exit: {} has failed although its disk has not: {why}", name(at)));
                 }
-                events.push(format!("{} has exited: {why}", name(at)));
+                self.journal.note(format!("{} has exited: {why}", name(at)));
                 // Data left by a failed sync counts as lost.
                 let mut rng = Rng::new(self.order.next_u64());
                 self.cut_power(at, true, &mut rng);
             }
             self.start(at);
-            events.push(format!("{} starts", name(at)));
+            self.journal.note(format!("{} starts", name(at)));
         }
-        Ok(events)
+        Ok(())
     }
 
     /// The operator stops a replica.
@@ -284,9 +283,9 @@ impl Cluster {
             unsynced.map(|path| ([disk.durable_bytes_of(&path), disk.bytes_of(&path)], path)).collect();
         disk.power_cut(if torn { PowerCut::Torn } else { PowerCut::Clean });
         let is_log_torn = whole_states.iter().any(|(states, path)| !states.contains(&disk.bytes_of(path)));
-        self.power_cuts.total += 1;
-        self.power_cuts.before_sync += u64::from(!whole_states.is_empty());
-        self.power_cuts.torn += u64::from(is_log_torn);
+        self.journal.count("power cuts", 1);
+        self.journal.count("cuts before a sync of the log", u64::from(!whole_states.is_empty()));
+        self.journal.count("torn logs", u64::from(is_log_torn));
 
         let kept = if torn { rng.below(200) } else { 0 };
         machine.engine.cut_power(kept);

@@ -10,9 +10,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use holdfast::{Admin, RemoteAccess};
-use holdfast_cluster::membership::Membership;
-use holdfast_cluster::router::{Router, RouterOptions};
 use holdfast_replica::file::SimulatedFiles;
 use holdfast_replica::group::Timings;
 use holdfast_replica::log::LogOptions;
@@ -22,22 +19,21 @@ use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::heartbeat::{GroupStatus, RaftRole};
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use holdfast_wire::placement::HashRange;
-use holdfast_wire::seam::{Net, Seams};
-use holdfast_wire::transport::Client;
 
 pub use self::machine::{Machine, RunState, Volume};
 pub use self::roster::{ClusterAccess, Roster};
 pub use self::seams::HostClock;
 use super::coding::ERASURE_DELAY;
 use super::feed::FeedLimit;
-use super::gateway::{FaultyTier, GatewayPlan, remote_shared};
+use super::gateway::{FaultyTier, GatewayPlan};
+use super::handle::Actions;
 use super::host::Host;
+use super::journal::Journal;
 use super::net::{SERVICE, SimNet};
 use super::operator::RecodeAct;
 use super::plan::{Kind, Plan, Setting};
 use super::setup::MACHINES_MAX;
 use super::source::{SOURCE, SourceStore};
-use super::stats::PowerCutStats;
 use crate::client::sign::Keys;
 use crate::rng::Rng;
 
@@ -60,13 +56,14 @@ pub struct Cluster {
     pub unpaired: BTreeMap<usize, NodeId>,
     /// Machines whose volume was replaced since this list was last cleared.
     pub swapped: Vec<usize>,
-    pub power_cuts: PowerCutStats,
+    pub journal: Journal,
+    pub actions: Actions,
     pub roster: Roster,
     pub plan: Plan,
     /// Whether the run turns erasure coding on.
     pub erasure: bool,
     /// The addresses that gateways and clients dial.
-    seeds: Vec<String>,
+    pub seeds: Vec<String>,
     /// The gateways that have processes of their own.
     pub gateways: Vec<Host>,
     /// The number of gateway processes started so far.
@@ -155,13 +152,6 @@ pub fn keys() -> Keys {
     Keys { access: "holdfastroot".into(), secret: "a-root-secret-for-tests".into() }
 }
 
-/// An admin handle that can add remotes.
-pub fn admin_with_remotes(cluster: holdfast::cluster::Cluster, seams: Seams) -> Admin {
-    let secret = ClusterSecret::new(SECRET);
-    let remote_access = Some(RemoteAccess::new(remote_shared(&seams), &secret));
-    Admin { root: Some(keys().access.into()), remote_access, ..Admin::new(cluster, &secret, seams) }
-}
-
 impl Cluster {
     /// Returns the shards on running nodes, each with its range and object count on the most advanced member.
     pub fn shards(&self) -> BTreeMap<GroupId, (HashRange, u64)> {
@@ -199,7 +189,8 @@ impl Cluster {
             rotten: Default::default(),
             unpaired: BTreeMap::new(),
             swapped: Vec::new(),
-            power_cuts: PowerCutStats::default(),
+            journal: Journal::default(),
+            actions: Actions::default(),
             roster: Roster::default(),
             plan: plan.clone(),
             erasure: plan.has(Kind::Erasure),
@@ -287,23 +278,6 @@ impl Cluster {
         self.gateways[at].start(gateway.run(None, seams));
     }
 
-    /// Creates a router and an admin handle on the clients' host, for operations that S3 does not have.
-    pub fn connect(&self) -> impl Future<Output = (Router, holdfast::cluster::Cluster, Seams)> + Send + use<> {
-        // A router that is created after a recovery must not repeat the request IDs of the first one.
-        let (seams, seeds) = (self.seams("c1", self.clock(), self.elapsed_ms), self.seeds.clone());
-        async move {
-            let client = Client::new(seams.clone(), ClusterSecret::new(SECRET));
-            let membership = Membership::start(client.clone(), None, seeds, seams.clone());
-            let admin = holdfast::cluster::Cluster::new(membership.clone(), client, &seams);
-            (Router::new(membership, seams.clone(), RouterOptions::default()), admin, seams)
-        }
-    }
-
-    /// The clients' network.
-    pub fn client_net(&self) -> Arc<dyn Net> {
-        self.net.host("c1")
-    }
-
     /// `host:port` of every gateway.
     pub fn gateways(&self) -> Vec<String> {
         let services = if self.plan.has(Kind::Embedded) { self.plan[Setting::Gateways] } else { 0 };
@@ -328,6 +302,7 @@ impl Cluster {
         let tick_ms = self.plan[Setting::TickMs];
         let tick = Duration::from_millis(tick_ms);
         self.elapsed_ms += tick_ms;
+        self.journal.set_time(self.elapsed_ms);
         self.now.store(self.elapsed_ms + self.leapt_ms, Ordering::Relaxed);
         self.net.advance(tick.as_micros() as u64);
         let count = self.machines.len() + self.gateways.len() + 1;

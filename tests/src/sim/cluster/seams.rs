@@ -35,11 +35,11 @@ impl Clock for HostClock {
 
 impl Cluster {
     /// A new clock without skew.
-    pub(super) fn clock(&self) -> HostClock {
+    pub fn clock(&self) -> HostClock {
         HostClock { now_ms: self.now.clone(), skew_ms: Arc::default() }
     }
 
-    pub(super) fn seams(&self, host: &str, clock: HostClock, life: u64) -> Seams {
+    pub fn seams(&self, host: &str, clock: HostClock, life: u64) -> Seams {
         let salt = host.bytes().fold(life, |salt, byte| salt.wrapping_mul(257) + u64::from(byte));
         // Mix the salt, so that adjacent salts do not yield the same sequence shifted by one.
         let [seed, salt] = [self.plan.seed, salt].map(|number| Rng::new(number).next_u64());

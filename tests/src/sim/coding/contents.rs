@@ -10,7 +10,6 @@ use super::arithmetic;
 use super::file::SimBlobFile;
 use crate::sim::cluster::{Cluster, name};
 use crate::sim::disk::NamedFile;
-use crate::sim::stats::SimCodingStats;
 
 /// A fragment that has just got its name.
 pub struct NewFragment {
@@ -74,7 +73,8 @@ fn rebuild(files: &[SimBlobFile]) -> Option<Vec<u8>> {
 #[derive(Default)]
 pub struct UploadedBlobs {
     blobs: BTreeMap<BlobId, UploadedBlob>,
-    stats: SimCodingStats,
+    /// The number of fragment files that were written, on all machines.
+    pub fragments: u64,
 }
 
 impl UploadedBlobs {
@@ -103,8 +103,7 @@ impl UploadedBlobs {
         let (upload, kind) = (self.blobs.entry(blob).or_default(), file.kind());
         upload.add(file)?;
         let Some(kind) = kind else { return Ok(None) };
-        self.stats.blobs += u64::from(upload.coded_on.is_empty());
-        self.stats.fragments += 1;
+        self.fragments += 1;
         let is_first = upload.coded_on.insert(at);
         Ok(Some(NewFragment { at, group, blob, kind, is_uploaded: upload.began_as_fragments && is_first && !replaces }))
     }
@@ -125,7 +124,8 @@ impl UploadedBlobs {
         upload.is_some() && rebuild(fragments).as_ref() == upload
     }
 
-    pub fn stats(&self) -> SimCodingStats {
-        self.stats
+    /// The number of blobs of which a fragment was written.
+    pub fn coded(&self) -> u64 {
+        self.blobs.keys().filter(|blob| self.is_coded(**blob)).count() as u64
     }
 }

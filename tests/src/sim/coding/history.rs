@@ -7,7 +7,17 @@ use holdfast_wire::id::{BlobId, GroupId, NodeId};
 
 use super::BLOCK;
 use crate::sim::custody::Shard;
-use crate::sim::stats::CodingPaths;
+
+/// How many large blobs took each path to fragments or back.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct CodingPaths {
+    /// Blobs that were coded at their first reference.
+    pub in_put: u64,
+    /// Blobs that were uploaded as fragments, and first referenced as copies.
+    pub fallbacks: u64,
+    /// Blobs that were first referenced as copies, and coded later.
+    pub background: u64,
+}
 
 /// The committed states seen so far.
 #[derive(Default)]

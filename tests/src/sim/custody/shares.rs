@@ -28,13 +28,8 @@ impl Shard {
 }
 
 impl Custody {
-    /// Checks a shard's newest state against the one `before`, and describes a change of seats or codes for the trace.
-    pub(super) fn check_coding(
-        &mut self,
-        cluster: &Cluster,
-        group: GroupId,
-        before: &Shard,
-    ) -> Result<Option<String>, String> {
+    /// Checks a shard's newest state against the one `before`, and traces a change of seats or codes.
+    pub(super) fn check_coding(&mut self, cluster: &Cluster, group: GroupId, before: &Shard) -> Result<(), String> {
         let shard = &self.groups[&group];
         let place = format!("group {group} at entry {}", shard.applied);
         rules::check_change(before, shard).map_err(|violation| format!("{violation}, in {place}"))?;
@@ -43,12 +38,13 @@ impl Custody {
                 .map_err(|violation| format!("{violation}, in {place}"))?;
         }
         if shard.coding.changed == before.coding.changed {
-            return Ok(None);
+            return Ok(());
         }
         self.former.record(group, before, cluster.now_ms());
         if !shard.coding.seats.is_empty() {
             let seats: Vec<_> = shard.coding.seats.iter().map(|(node, seat)| (node.0, seat.0)).collect();
-            return Ok(Some(format!("{place} has {} coded blobs, and the seats {seats:?}", shard.coded_blobs())));
+            cluster.journal.note(format!("{place} has {} coded blobs, and the seats {seats:?}", shard.coded_blobs()));
+            return Ok(());
         }
         // A fallback may leave a fragment of a blob that was never coded. Nothing relies on it, and repair replaces it.
         let was_coded = |blob: &&BlobId| before.blobs.contains_key(*blob) && self.history.was_coded(**blob);
@@ -60,7 +56,8 @@ impl Custody {
                 return Err(format!("one share: {place} has no seats, but voter {voter} a fragment of blob {blob}"));
             }
         }
-        Ok(Some(format!("{place} has no seats")))
+        cluster.journal.note(format!("{place} has no seats"));
+        Ok(())
     }
 
     /// Checks a blob that is coded at its first reference: every voter must have its fragment or a copy.

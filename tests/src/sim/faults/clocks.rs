@@ -1,7 +1,7 @@
 //! Wall clocks that go wrong, and a true time that leaps forward.
 
 use super::processes::black_out;
-use super::{Event, Fault, Strike, running};
+use super::{Fault, Strike, running};
 use crate::sim::cluster::{Cluster, name};
 use crate::sim::plan::{Kind, Setting};
 
@@ -69,13 +69,11 @@ impl Strike<'_, '_> {
 }
 
 /// Between faults, a clock stays wrong only while a majority with the right time runs, so that writes resume.
-pub(super) fn correct(cluster: &Cluster) -> Option<Event> {
-    let wrong = cluster.machines.iter().find(|machine| machine.clock.is_wrong())?;
+pub(super) fn correct(cluster: &Cluster) {
+    let Some(wrong) = cluster.machines.iter().find(|machine| machine.clock.is_wrong()) else { return };
     let members = cluster.enabled_machines().filter(|at| !cluster.statuses(*at).is_empty());
-    if 2 * members.count() > cluster.machines.len() + 2 {
-        return None;
+    if 2 * members.count() <= cluster.machines.len() + 2 {
+        wrong.clock.jump(0);
+        cluster.journal.note("the clocks are corrected");
     }
-
-    wrong.clock.jump(0);
-    Some("the clocks are corrected".to_owned())
 }

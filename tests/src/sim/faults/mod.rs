@@ -12,7 +12,7 @@ use holdfast_wire::heartbeat::RaftRole;
 
 pub(super) use self::volumes::segments;
 use super::cluster::{Cluster, ClusterAccess, RunState};
-use super::meetings::Meetings;
+use super::journal::{FAULTS, Stage};
 use super::plan::{Kind, Plan, Setting};
 use crate::rng::Rng;
 
@@ -23,15 +23,13 @@ const QUIET_WITHIN_MS: u64 = 3500;
 /// The interval at which a fault that lasts counts as an event, in milliseconds.
 const RECORD_INTERVAL_MS: u64 = 500;
 
-/// A line for the trace.
-pub type Event = String;
-
 type Condition = Box<dyn FnMut(&Cluster) -> bool>;
 type NextStep = Box<dyn FnOnce(&mut Cluster, &mut Rng) -> Option<Fault>>;
 
 /// One step of a fault, which has begun.
 struct Fault {
-    event: Event,
+    /// A line for the trace.
+    event: String,
     lasts_ms: u64,
     /// Ends the step before its time.
     is_due: Option<Condition>,
@@ -39,7 +37,7 @@ struct Fault {
 }
 
 impl Fault {
-    fn new(event: Event, lasts_ms: u64) -> Self {
+    fn new(event: String, lasts_ms: u64) -> Self {
         Self { event, lasts_ms, is_due: None, next: None }
     }
 
@@ -123,13 +121,7 @@ fn leaders(cluster: &Cluster) -> Vec<usize> {
 }
 
 pub struct Adversary {
-    /// Whether new faults begin.
-    pub is_on: bool,
-    /// The number of faults in the bursts before which a write was acknowledged.
-    pub installed: u64,
-    plan: Plan,
     rng: Rng,
-    meetings: Meetings,
     /// The faults that have not been tried in this round.
     deck: Vec<Kind>,
     /// The losses of disks that wait until the budget for damage permits one. `wrong-disk` then goes first.
@@ -139,6 +131,7 @@ pub struct Adversary {
     next_ms: u64,
     recorded_ms: u64,
     burst_left: u64,
+    /// Whether a write was acknowledged before this burst. Only then do its faults count.
     is_counted: bool,
     /// Whether the next burst waits for the end of all faults.
     awaits_calm: bool,
@@ -148,13 +141,9 @@ pub struct Adversary {
 }
 
 impl Adversary {
-    pub(super) fn new(plan: &Plan, meetings: Meetings) -> Self {
+    pub(super) fn new(plan: &Plan) -> Self {
         Self {
-            is_on: false,
-            installed: 0,
-            plan: plan.clone(),
             rng: plan.rng("faults"),
-            meetings,
             deck: Vec::new(),
             postponed: Vec::new(),
             active: Vec::new(),
@@ -173,52 +162,54 @@ impl Adversary {
         self.active.is_empty()
     }
 
-    /// Takes the steps that are due, and returns their events. `progress` grows with each acknowledged write.
-    pub fn act(&mut self, site: &mut ClusterAccess<'_>, progress: u64) -> Vec<Event> {
-        let mut events = self.continue_faults(site.cluster);
+    /// Takes the steps that are due. `progress` grows with each acknowledged write.
+    pub fn act(&mut self, site: &mut ClusterAccess<'_>, progress: u64) {
+        let mut has_acted = self.continue_faults(site.cluster);
         let now = site.cluster.now_ms();
-        if self.is_on && !site.needs_calm() {
-            events.extend(self.next_kind(site, progress).and_then(|kind| self.strike(kind, site)));
+        if site.cluster.journal.stage() == Stage::Faults && !site.needs_calm() {
+            has_acted |= self.next_kind(site, progress).and_then(|kind| self.strike(kind, site)).is_some();
         }
 
-        if !events.is_empty() {
+        if has_acted {
             self.disturbed = (now, progress);
         } else if self.is_idle() && now > self.disturbed.0 + clocks::CORRECTED_AFTER_MS {
-            events.extend(clocks::correct(site.cluster));
+            clocks::correct(site.cluster);
         }
-        events
     }
 
-    fn continue_faults(&mut self, cluster: &mut Cluster) -> Vec<Event> {
+    /// Returns whether any has taken a step.
+    fn continue_faults(&mut self, cluster: &mut Cluster) -> bool {
         let now = cluster.now_ms();
         if now >= self.recorded_ms + RECORD_INTERVAL_MS {
             self.recorded_ms = now;
-            self.active.iter().for_each(|(kind, ..)| self.meetings.record(*kind));
+            self.active.iter().for_each(|(kind, ..)| cluster.journal.record(*kind));
         }
 
-        let mut events = Vec::new();
+        let mut has_acted = false;
         for (kind, end_ms, mut fault) in std::mem::take(&mut self.active) {
             if now < end_ms && !fault.is_due.as_mut().is_some_and(|is_due| is_due(cluster)) {
                 self.active.push((kind, end_ms, fault));
             } else if let Some(next) = fault.next {
-                let step = next(cluster, &mut self.rng);
-                events.push(step.map_or_else(|| format!("{kind} ends"), |step| self.keep(kind, step, now)));
+                has_acted = true;
+                match next(cluster, &mut self.rng) {
+                    Some(step) => self.keep(kind, step, cluster),
+                    None => cluster.journal.note(format!("{kind} ends")),
+                }
             }
         }
-        events
+        has_acted
     }
 
-    fn keep(&mut self, kind: Kind, mut fault: Fault, now: u64) -> Event {
-        let event = format!("{kind}: {}", std::mem::take(&mut fault.event));
-        self.meetings.record(kind);
-        self.active.push((kind, now + fault.lasts_ms, fault));
-        event
+    fn keep(&mut self, kind: Kind, fault: Fault, cluster: &Cluster) {
+        cluster.journal.note(format!("{kind}: {}", fault.event));
+        cluster.journal.record(kind);
+        self.active.push((kind, cluster.now_ms() + fault.lasts_ms, fault));
     }
 
     /// Draws the fault that is due.
     fn next_kind(&mut self, site: &ClusterAccess<'_>, progress: u64) -> Option<Kind> {
         // A split is too short to be met by chance.
-        if self.plan.has(Kind::SplitCut) {
+        if site.cluster.plan.has(Kind::SplitCut) {
             let was_splitting = std::mem::replace(&mut self.was_splitting, site.cluster.split_step().is_some());
             if self.was_splitting && !was_splitting && self.rng.percent(60) {
                 return Some(Kind::SplitCut);
@@ -230,7 +221,7 @@ impl Adversary {
             return None;
         }
         if self.deck.is_empty() {
-            self.deck = self.plan.kinds(|kind| kind.is_fault() && kind != Kind::SplitCut);
+            self.deck = site.cluster.plan.kinds(|kind| kind.is_fault() && kind != Kind::SplitCut);
             self.deck.sort_by_cached_key(|_| self.rng.next_u64());
         }
         if !self.postponed.is_empty() && site.expendable().next().is_some() {
@@ -261,12 +252,12 @@ impl Adversary {
         }
 
         self.is_counted = has_progress;
-        self.burst_left = 1 + self.rng.below(self.plan[Setting::Burst]);
-        self.awaits_calm = self.plan[Setting::Burst] == 1 || self.rng.percent(25);
+        self.burst_left = 1 + self.rng.below(site.cluster.plan[Setting::Burst]);
+        self.awaits_calm = site.cluster.plan[Setting::Burst] == 1 || self.rng.percent(25);
         true
     }
 
-    fn strike(&mut self, kind: Kind, site: &mut ClusterAccess<'_>) -> Option<Event> {
+    fn strike(&mut self, kind: Kind, site: &mut ClusterAccess<'_>) -> Option<()> {
         let now = site.cluster.now_ms();
         let leading = leaders(site.cluster);
         let targets = if !leading.is_empty() && self.rng.percent(50) { leading } else { running(site.cluster) };
@@ -277,15 +268,16 @@ impl Adversary {
         }
 
         let at = *self.rng.pick(&targets);
-        let outage_ms = 50 + self.rng.below(self.plan[Setting::OutageMs]);
+        let outage_ms = 50 + self.rng.below(site.cluster.plan[Setting::OutageMs]);
         let fault = Strike { site, rng: &mut self.rng, at, outage_ms }.inject(kind)?;
 
-        self.installed += u64::from(self.is_counted);
+        site.cluster.journal.count(FAULTS, self.is_counted.into());
         self.burst_left = self.burst_left.saturating_sub(1);
-        let rest_ms = self.plan[Setting::RestMs];
-        let gap_ms = self.plan[Setting::OutageMs] / 8;
+        let rest_ms = site.cluster.plan[Setting::RestMs];
+        let gap_ms = site.cluster.plan[Setting::OutageMs] / 8;
         self.next_ms =
             now + if self.burst_left > 0 { self.rng.below(gap_ms) } else { rest_ms / 4 + self.rng.below(rest_ms) };
-        Some(self.keep(kind, fault, now))
+        self.keep(kind, fault, site.cluster);
+        Some(())
     }
 }

@@ -11,9 +11,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
-use holdfast::Admin;
 use holdfast::remote::target::{self, TargetSpec};
-use holdfast_cluster::router::{RouteError, Router};
+use holdfast_cluster::router::RouteError;
 use holdfast_wire::configuration::{BucketChange, Versioning};
 use holdfast_wire::feed::{FeedChange, FeedRefusal, FeedRequest, FeedStatus, ReaderRef, ReaderStatus};
 use holdfast_wire::id::GroupId;
@@ -28,11 +27,12 @@ use self::check::{Chain, Event, History, Listing, changes_fit};
 use self::puller::Puller;
 use self::webhook::{WEBHOOK_ADDRESS, Webhook};
 use self::writer::{TAKEN, Writer};
-use super::archive::create_bucket;
 use super::cluster::keys;
-use super::meetings::Meetings;
+use super::handle::{Handle, bucket_name};
+use super::journal::{PREPARATION, Stage};
 use super::plan::{self, Kind};
 use super::retry::{call, persist};
+use super::server::serve;
 use crate::client::raw::{Call, Raw};
 use crate::client::xml;
 use crate::history::workload::Plan;
@@ -41,6 +41,8 @@ use crate::webhook::{Record, all_writes};
 
 pub use self::webhook::WEBHOOK;
 
+/// Its subject in the journal.
+pub const FEED: &str = "the feed";
 const BUCKET: &str = "events";
 /// A bucket to which the target is not open.
 const OUTSIDER: &str = "events-outsider";
@@ -80,7 +82,7 @@ impl FeedLimit {
 
 /// The phases of the run, in order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Phase {
+enum Phase {
     /// The target and the buckets are set up.
     #[default]
     Preparing,
@@ -97,12 +99,8 @@ pub enum Phase {
 
 /// What the clients and the webhook have seen.
 #[derive(Default)]
-pub struct FeedLog {
-    pub phase: Phase,
-    /// The latest state of the bucket's feed, for the message of a timeout.
-    pub status: String,
-    /// A summary for the trace, or the violation.
-    pub result: Option<Result<String, String>>,
+struct FeedLog {
+    phase: Phase,
     history: History,
     /// The number of requests that the writers have begun.
     writes: u64,
@@ -117,42 +115,33 @@ pub struct FeedLog {
     refused: bool,
 }
 
-/// Sets up the feed, runs the clients and checks the result.
-pub struct FeedOperator {
-    pub admin: Admin,
-    pub router: Router,
+/// What the clients and the webhook share.
+struct Feed {
+    handle: Handle,
     /// The standard workload, which runs beside the feed's own clients.
-    pub plan: Plan,
-    /// Whether its buckets get a feed too, which those on a remote cannot.
-    pub keeps_workload: bool,
-    pub limit: FeedLimit,
-    pub log: Arc<Mutex<FeedLog>>,
+    plan: Plan,
+    limit: FeedLimit,
+    is_versioned: bool,
+    log: Mutex<FeedLog>,
 }
 
-impl FeedOperator {
-    /// `net` is the network of the webhook's host. The result is left in the log.
-    pub async fn run(self, net: Arc<dyn Net>, meetings: Meetings) {
-        let webhook = Webhook::new(self.log.clone(), self.limit, self.rng(0), meetings);
-        let operate = async {
-            let result = self.operate().await;
-            self.log.lock().result.get_or_insert(result);
-        };
-        tokio::join!(webhook.serve(net), operate);
-    }
+/// Sets up the feed, runs the clients and checks the result. `net` is the network of the webhook's host.
+pub async fn run(handle: Handle, plan: Plan, net: Arc<dyn Net>) -> Result<(), String> {
+    let is_versioned = handle.plan.rng("versioned feed").percent(40);
+    let feed = Arc::new(Feed { limit: FeedLimit::of(&handle.plan), handle, plan, is_versioned, log: Mutex::default() });
+    tokio::spawn(serve(net, WEBHOOK_ADDRESS, Webhook::new(feed.clone()), Webhook::respond));
+    feed.operate().await.map(|summary| feed.handle.journal.note(summary))
+}
 
+impl Feed {
     async fn operate(&self) -> Result<String, String> {
-        let versioned = self.rng(1).percent(40);
-        self.prepare(versioned).await;
+        self.prepare().await;
         self.check_outsider().await?;
-        let mut pullers = Vec::new();
-        for (number, prefix) in [(0, ""), (1, TAKEN)] {
-            let (raw, rng, gateways) = (self.client(number), self.rng(10 + number), self.plan.gateways.clone());
-            let mut puller = Puller { raw, rng, log: self.log.clone(), gateways, prefix };
-            let chain = puller.start().await;
-            pullers.push(puller.run(chain));
-        }
+        let pullers = [Puller::start(self, 0, "").await.run(), Puller::start(self, 1, TAKEN).await.run()];
         self.log.lock().phase = Phase::Faults;
-        let writer = |at| Writer { raw: self.client(at), rng: self.rng(20 + at), log: self.log.clone(), versioned };
+        self.handle.journal.end(PREPARATION);
+
+        let writer = |at| Writer { feed: self, raw: self.client(at), rng: self.rng(20 + at) };
         let writers = join_all((0..WRITERS).map(|number| writer(number).write_objects(number)));
         let rules = writer(WRITERS).change_rules();
         let write_and_drain = async {
@@ -164,7 +153,7 @@ impl FeedOperator {
         self.log.lock().check(self.limit, &listing, &chains.concat())
     }
 
-    async fn prepare(&self, versioned: bool) {
+    async fn prepare(&self) {
         let spec = TargetSpec {
             webhook: Some(format!("http://{WEBHOOK_ADDRESS}/events")),
             buckets: BUCKET.to_owned(),
@@ -172,29 +161,28 @@ impl FeedOperator {
             strict: self.limit == FeedLimit::Strict,
             ..TargetSpec::default()
         };
-        persist(|| target::set(&self.admin, TARGET, &spec)).await;
-        let bucket = create_bucket(&self.router, BUCKET).await;
-        if versioned {
-            let enable = BucketChange::Versioning(Versioning::Enabled);
-            persist(|| self.router.change_bucket(bucket.name.clone(), enable.clone())).await;
+        persist(|| target::set(&self.handle.admin, TARGET, &spec)).await;
+        self.handle.provide_bucket(BUCKET).await;
+        if self.is_versioned {
+            persist(|| self.handle.configure(BUCKET, BucketChange::Versioning(Versioning::Enabled))).await;
         }
-        // With the standard workload, every kind of write makes changes, which the replicas must agree on.
-        let workload = [self.plan.bucket.clone()].into_iter().chain(self.plan.versions.clone());
-        let names: Vec<String> = workload.filter(|_| self.keeps_workload).chain([BUCKET.to_owned()]).collect();
+        // With the standard workload, every kind of write makes changes, which the replicas must agree on. Buckets on a
+        // remote cannot have a feed.
+        let workload = [self.plan.bucket.as_str()].into_iter().chain(self.plan.versions.as_deref());
+        let names: Vec<&str> = workload.filter(|_| !self.handle.plan.has(Kind::Migration)).chain([BUCKET]).collect();
         for name in names {
-            let keep = BucketChange::Feed(FeedChange::Keep(Some(KEEP_MS)));
-            persist(|| self.router.change_bucket(name.parse().expect("a bucket's name"), keep.clone())).await;
+            persist(|| self.handle.configure(name, BucketChange::Feed(FeedChange::Keep(Some(KEEP_MS))))).await;
         }
         call(&mut self.client(0), writer::rules(0)).await;
     }
 
     /// Checks that both the root group and a gateway refuse a bucket that the target's `--for` does not include.
     async fn check_outsider(&self) -> Result<(), String> {
-        let outsider = create_bucket(&self.router, OUTSIDER).await;
+        let outsider = self.handle.provide_bucket(OUTSIDER).await;
         let request = all_writes(OUTSIDER, TARGET).header(SKIP_VALIDATION, true);
         let document = Some(String::from_utf8_lossy(&request.body).into_owned());
         let notify = BucketChange::Feed(FeedChange::Notify { document, targets: [TARGET.to_owned()].into() });
-        match self.router.change_bucket(outsider.name.clone(), notify).await {
+        match self.handle.router.change_bucket(outsider.name.clone(), notify).await {
             Err(RouteError::Root(RootRefusal::Feed(FeedRefusal::NoSuchTarget(_)))) => {}
             other => return Err(format!("open targets: the root group's response to {OUTSIDER} is {other:?}")),
         }
@@ -208,6 +196,9 @@ impl FeedOperator {
     async fn provoke(&self) {
         loop {
             sleep(STATUS_INTERVAL).await;
+            if self.handle.journal.stage() == Stage::Finishing {
+                self.log.lock().phase = Phase::Provoking;
+            }
             let Some(feeds) = self.statuses().await else { continue };
             let readers: Vec<&ReaderStatus> = feeds.iter().flat_map(|(_, feed)| &feed.readers).collect();
             let mut log = self.log.lock();
@@ -238,7 +229,7 @@ impl FeedOperator {
                     if parked > 0 {
                         // A request that fails is repeated in the next round.
                         let retry = FeedRequest::RetryParked { reader: ReaderRef { group, bucket, name } };
-                        let _ = self.router.ask_feed(group, &retry).await;
+                        let _ = self.handle.router.ask_feed(group, &retry).await;
                     }
                 }
             }
@@ -251,14 +242,13 @@ impl FeedOperator {
 
     /// The bucket's feed in every shard; `None` unless all of them report it.
     async fn statuses(&self) -> Option<Vec<(GroupId, FeedStatus)>> {
-        let name = BUCKET.parse().expect("a bucket's name");
-        let bucket = self.router.bucket(&name).await.ok()?;
-        let shards = self.router.feed_statuses(&[bucket.id], STATUS_INTERVAL).await;
+        let bucket = self.handle.router.bucket(&bucket_name(BUCKET)).await.ok()?;
+        let shards = self.handle.router.feed_statuses(&[bucket.id], STATUS_INTERVAL).await;
         let feeds: Vec<_> = shards
             .into_iter()
             .map(|(group, shard)| (group, shard.map(|shard| shard.feeds.into_iter().find(|feed| feed.name == BUCKET))))
             .collect();
-        self.log.lock().status = format!("{feeds:?}");
+        self.handle.journal.wait(FEED, format!("{:?}: {feeds:?}", self.log.lock().phase));
         feeds.into_iter().map(|(group, feed)| Some((group, feed.ok()??))).collect()
     }
 
@@ -276,14 +266,12 @@ impl FeedOperator {
         }
     }
 
-    /// Clients take turns among the gateways.
     fn client(&self, number: u64) -> Raw {
-        let gateway = &self.plan.gateways[number as usize % self.plan.gateways.len()];
-        Raw::over(self.plan.net.clone(), gateway, keys(), self.plan.timeout)
+        self.handle.client(number as usize, keys(), self.plan.timeout)
     }
 
     fn rng(&self, salt: u64) -> Rng {
-        Rng::new(Rng::new(self.plan.seed ^ 0x6665_6564_0000_0000 ^ (salt << 24)).next_u64())
+        self.handle.plan.rng(&format!("feed {salt}"))
     }
 }
 

@@ -1,65 +1,65 @@
 //! A client that pulls the bucket's changes. It moves between gateways, and sometimes loses a response before it has
 //! stored the cursor.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use http::{Method, StatusCode};
-use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::time::sleep;
 
 use super::check::{Chain, Event};
-use super::{BUCKET, FeedLog, Phase, records};
+use super::{BUCKET, Feed, Phase, records};
 use crate::client::raw::{Call, Raw, Reply};
 use crate::rng::Rng;
 use crate::sim::retry::call;
 
-pub struct Puller {
-    pub raw: Raw,
-    pub rng: Rng,
-    pub log: Arc<Mutex<FeedLog>>,
-    pub gateways: Vec<String>,
-    pub prefix: &'static str,
-}
-
-/// A chain, and its latest cursor.
-pub struct OpenChain {
+pub struct Puller<'a> {
+    feed: &'a Feed,
+    raw: Raw,
+    rng: Rng,
+    /// The current chain, and its latest cursor.
     chain: Chain,
     cursor: String,
 }
 
-impl Puller {
-    /// Takes a cursor for the present.
-    pub async fn start(&mut self) -> OpenChain {
+impl<'a> Puller<'a> {
+    pub async fn start(feed: &'a Feed, number: u64, prefix: &'static str) -> Self {
+        let chain = Chain { prefix, ..Chain::default() };
+        let mut puller =
+            Self { feed, raw: feed.client(number), rng: feed.rng(10 + number), chain, cursor: String::new() };
+        puller.begin_chain().await;
+        puller
+    }
+
+    /// Takes a cursor for the present, and returns the previous chain.
+    async fn begin_chain(&mut self) -> Chain {
         let request = self.request(0);
-        let (_, cursor) = parse(&call(&mut self.raw, request).await);
-        let writes_before = self.log.lock().writes;
-        OpenChain { chain: Chain { prefix: self.prefix, writes_before, ..Chain::default() }, cursor }
+        self.cursor = parse(&call(&mut self.raw, request).await).1;
+        let chain = Chain { prefix: self.chain.prefix, writes_before: self.feed.log.lock().writes, ..Chain::default() };
+        std::mem::replace(&mut self.chain, chain)
     }
 
     /// Pulls until nothing is left after the last write, and returns all chains.
-    pub async fn run(mut self, mut open: OpenChain) -> Result<Vec<Chain>, String> {
+    pub async fn run(mut self) -> Result<Vec<Chain>, String> {
         let mut chains = Vec::new();
         loop {
             if self.rng.percent(10) {
-                self.raw.turn_to(self.rng.pick(&self.gateways).as_str());
+                self.raw.turn_to(self.rng.pick(&self.feed.handle.gateways).as_str());
             }
-            let is_final = self.log.lock().phase == Phase::Drained;
-            let request = self.request(1).body(open.cursor.clone());
+            let is_final = self.feed.log.lock().phase == Phase::Drained;
+            let request = self.request(1).body(self.cursor.clone());
             match self.raw.call(request).await {
                 Ok(reply) if reply.status == StatusCode::GONE => {
-                    let ended = std::mem::replace(&mut open, self.start().await);
-                    chains.push(Chain { expired: true, ..ended.chain });
+                    chains.push(Chain { expired: true, ..self.begin_chain().await });
                 }
                 Ok(reply) if reply.status == StatusCode::OK && self.rng.percent(90) => {
                     let (events, cursor) = parse(&reply);
                     if is_final && events.is_empty() {
-                        chains.push(open.chain);
+                        chains.push(self.chain);
                         return Ok(chains);
                     }
-                    open.chain.events.extend(events);
-                    open.cursor = cursor;
+                    self.chain.events.extend(events);
+                    self.cursor = cursor;
                 }
                 Ok(reply) if ![StatusCode::OK, StatusCode::SERVICE_UNAVAILABLE].contains(&reply.status) => {
                     return Err(format!("availability: a pull got {}: {}", reply.status, reply.text()));
@@ -72,7 +72,10 @@ impl Puller {
     }
 
     fn request(&self, wait_seconds: u64) -> Call {
-        Call::bucket(Method::POST, BUCKET).query("changes", "").query("prefix", self.prefix).query("wait", wait_seconds)
+        Call::bucket(Method::POST, BUCKET)
+            .query("changes", "")
+            .query("prefix", self.chain.prefix)
+            .query("wait", wait_seconds)
     }
 }
 

@@ -6,22 +6,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_wire::seam::Net;
 use http::{Request, Response, StatusCode};
-use http_body_util::{BodyExt, Empty};
-use hyper::body::Incoming;
-use hyper::server::conn::http1;
-use hyper::service::service_fn;
-use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use super::check::Event;
-use super::{FeedLimit, FeedLog, Phase, records};
+use super::{Feed, FeedLimit, Phase, records};
 use crate::rng::Rng;
-use crate::sim::meetings::Meetings;
 use crate::sim::plan::Kind;
+use crate::sim::server::Answer;
 
 /// The name of its host.
 pub const WEBHOOK: &str = "w1";
@@ -33,9 +26,7 @@ pub const POISONED: &str = ".bad";
 const REFUSALS: u32 = 7;
 
 pub struct Webhook {
-    log: Arc<Mutex<FeedLog>>,
-    limit: FeedLimit,
-    meetings: Meetings,
+    feed: Arc<Feed>,
     behaviour: Mutex<Behaviour>,
 }
 
@@ -64,30 +55,19 @@ enum Reaction {
 }
 
 impl Webhook {
-    pub fn new(log: Arc<Mutex<FeedLog>>, limit: FeedLimit, rng: Rng, meetings: Meetings) -> Arc<Self> {
+    pub fn new(feed: Arc<Feed>) -> Arc<Self> {
+        let rng = feed.rng(0);
         let behaviour = Behaviour { rng, health: Health::Down, until: Instant::now(), refusals: BTreeMap::new() };
-        Arc::new(Self { log, limit, meetings, behaviour: Mutex::new(behaviour) })
+        Arc::new(Self { feed, behaviour: Mutex::new(behaviour) })
     }
 
-    pub async fn serve(self: Arc<Self>, net: Arc<dyn Net>) {
-        let listener = net.listen(WEBHOOK_ADDRESS).await.expect("the simulated port is free");
-        let mut connections = JoinSet::new();
-        while let Ok((stream, _)) = listener.accept().await {
-            while connections.try_join_next().is_some() {}
-            let webhook = self.clone();
-            let service = service_fn(move |request| webhook.clone().respond(request));
-            connections.spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
-        }
-    }
-
-    async fn respond(self: Arc<Self>, request: Request<Incoming>) -> io::Result<Response<Empty<Bytes>>> {
-        let body = request.into_body().collect().await.map_err(io::Error::other)?.to_bytes();
-        let records = records(&serde_json::from_slice(&body)?);
+    pub async fn respond(self: Arc<Self>, request: Request<Bytes>) -> Answer {
+        let records = records(&serde_json::from_slice(request.body())?);
         let events: Vec<Event> = records.iter().filter(|record| !record.is_gap()).map(Event::from).collect();
         let gaps = (records.len() - events.len()) as u64;
-        let phase = self.log.lock().phase;
-        let reaction = self.behaviour.lock().react(phase, self.limit, &events);
-        let mut response = Response::new(Empty::new());
+        let phase = self.feed.log.lock().phase;
+        let reaction = self.behaviour.lock().react(phase, self.feed.limit, &events);
+        let mut response = Response::default();
         match reaction {
             Reaction::Confirm(delay) => sleep(delay).await,
             Reaction::Disconnect => {}
@@ -96,8 +76,8 @@ impl Webhook {
                 return Ok(response);
             }
         }
-        self.meetings.record(Kind::Feed);
-        let mut log = self.log.lock();
+        self.feed.handle.journal.record(Kind::Feed);
+        let mut log = self.feed.log.lock();
         log.arrivals.extend(events);
         log.gaps += gaps;
         match reaction {

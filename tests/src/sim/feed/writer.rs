@@ -1,19 +1,17 @@
 //! The clients that change the bucket's objects and its notification rules.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_wire::id::Seq;
 use http::{Method, StatusCode};
-use parking_lot::Mutex;
 use tokio::time::sleep;
 
 use super::check::{DELETE, DELETE_MARKER, PUT, Write};
 use super::webhook::POISONED;
-use super::{BUCKET, FeedLog, Phase, SKIP_VALIDATION, TARGET};
-use crate::client::raw::{Call, NoReply, Raw};
+use super::{BUCKET, Feed, Phase, SKIP_VALIDATION, TARGET};
+use crate::client::raw::{Call, Raw};
 use crate::rng::Rng;
-use crate::sim::retry::call;
+use crate::sim::retry::{SimOutcome, call};
 use crate::webhook::{WRITES, configuration, rule};
 
 /// The prefix that every configuration takes.
@@ -21,12 +19,10 @@ pub const TAKEN: &str = "taken/";
 /// How often the rules change at most.
 const GENERATIONS: u64 = 30;
 
-pub struct Writer {
+pub struct Writer<'a> {
+    pub feed: &'a Feed,
     pub raw: Raw,
     pub rng: Rng,
-    pub log: Arc<Mutex<FeedLog>>,
-    /// Whether the bucket has versioning.
-    pub versioned: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -46,7 +42,7 @@ pub fn rules(generation: u64) -> Call {
     configuration(BUCKET, &prefixes.map(for_prefix).collect::<Vec<_>>())
 }
 
-impl Writer {
+impl Writer<'_> {
     /// Writes to a few keys at a time, and now and then replaces one of them. `number` keeps writers' keys apart.
     pub async fn write_objects(mut self, number: u64) {
         let mut keys: [Option<String>; 3] = Default::default();
@@ -60,11 +56,11 @@ impl Writer {
                 let prefix = if lasting || self.rng.percent(90) { TAKEN } else { "ignored/" };
                 format!("{prefix}{number}/{created}{}", if lasting || self.rng.percent(6) { POISONED } else { "" })
             });
-            let exists = self.log.lock().history.0.get(&key).is_some_and(|history| history.size().is_some());
+            let exists = self.feed.log.lock().history.0.get(&key).is_some_and(|history| history.size().is_some());
             let operation = match self.rng.below(10) {
                 0 if exists => Operation::RefusedPut,
                 // A listing could not show whether a marker was added to a key without an object.
-                1 | 2 if exists || !self.versioned => Operation::Delete,
+                1 | 2 if exists || !self.feed.is_versioned => Operation::Delete,
                 _ => Operation::Put,
             };
             let known = self.send(&key, key.starts_with(TAKEN), operation).await;
@@ -86,7 +82,7 @@ impl Writer {
                 // The failed request may still take effect, and would then undo later generations.
                 call(&mut self.raw, change).await;
             }
-            self.log.lock().rule_changes += 1;
+            self.feed.log.lock().rule_changes += 1;
             self.send(&format!("added-{generation}/key"), true, Operation::Put).await;
             self.send(&format!("removed-{generation}/key"), false, Operation::Put).await;
             if !confirmed {
@@ -96,29 +92,25 @@ impl Writer {
     }
 
     fn goes_on(&self) -> bool {
-        self.log.lock().phase < Phase::Draining
+        self.feed.log.lock().phase < Phase::Draining
     }
 
     /// Sends a request and records it. Returns whether the key's state is still known.
     async fn send(&mut self, key: &str, taken: bool, operation: Operation) -> bool {
         let (request, write) = self.begin(key, taken, operation);
-        let reply = self.raw.call(request).await;
-        let mut log = self.log.lock();
+        let refusal = write.is_none().then_some(StatusCode::PRECONDITION_FAILED);
+        let outcome = SimOutcome::of(self.raw.call(request).await, refusal);
+        let mut log = self.feed.log.lock();
         let history = log.history.0.entry(key.to_owned()).or_default();
-        match reply {
-            Ok(reply) if reply.status.is_success() => {
+        match outcome {
+            Ok(SimOutcome::Acknowledged(reply)) => {
                 let index = reply.header("x-holdfast-seq").and_then(|seq| seq.parse::<Seq>().ok()).map(|seq| seq.index);
                 history.writes.extend(write.map(|write| Write { index, ..write }));
             }
-            Ok(reply) if reply.status == StatusCode::PRECONDITION_FAILED && write.is_none() => {}
-            Ok(reply) if reply.status != StatusCode::SERVICE_UNAVAILABLE => {
-                let violation = format!("availability: a write of {key} got {}: {}", reply.status, reply.text());
-                log.result.get_or_insert(Err(violation));
-                return false;
-            }
-            Err(NoReply::NotSent(_)) => {}
-            Ok(_) | Err(NoReply::Lost(_)) => {
+            Ok(SimOutcome::Refused | SimOutcome::NotSent) => {}
+            Ok(SimOutcome::Unknown) | Err(_) => {
                 history.unknown = write;
+                self.feed.handle.journal.report(outcome.map(drop));
                 return false;
             }
         }
@@ -127,7 +119,7 @@ impl Writer {
 
     /// Returns the request, and the change that it makes if it succeeds.
     fn begin(&self, key: &str, taken: bool, operation: Operation) -> (Call, Option<Write>) {
-        let log = &mut *self.log.lock();
+        let log = &mut *self.feed.log.lock();
         let history = log.history.0.entry(key.to_owned()).or_default();
         history.taken = taken;
         let size = history.writes.len() + 1;
@@ -136,7 +128,7 @@ impl Writer {
         let (request, change) = match operation {
             Operation::Put => (put, Some((PUT, Some(size as u64)))),
             Operation::RefusedPut => (put.header("if-none-match", "*"), None),
-            Operation::Delete if self.versioned => (delete, Some((DELETE_MARKER, None))),
+            Operation::Delete if self.feed.is_versioned => (delete, Some((DELETE_MARKER, None))),
             Operation::Delete => (delete, history.size().map(|_| (DELETE, None))),
         };
         let (writes_before, gaps_before) = (log.writes, log.gaps);

@@ -4,18 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast::Admin;
-use holdfast_cluster::router::Router;
-use holdfast_gateway::auth::directory::KEYS;
-use holdfast_gateway_iam::records;
 use holdfast_gateway_store::encryption::{KeyProvider, KeyRing};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::{BucketChange, Versioning};
-use holdfast_wire::encryption::secrets::Seal;
 use holdfast_wire::feed::FeedChange;
-use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::history::{HistoryChange, HistoryWindow};
-use holdfast_wire::identity::{AccessKey, IdentityChange, User};
 use holdfast_wire::lifecycle::{Expiration, Lifecycle, Rule, RuleFilter};
 use holdfast_wire::lock::{BucketLock, DefaultRetention, LockMode, Period};
 use holdfast_wire::usage::Quota;
@@ -23,12 +16,11 @@ use http::{Method, StatusCode};
 use tokio::time::sleep;
 
 use crate::body;
-use crate::client::raw::{Call, NoReply, Raw, Reply, Wire};
+use crate::client::raw::{Call, NoReply, Raw, Reply};
 use crate::client::sign::Keys;
 use crate::client::xml;
-use crate::sim::archive::create_bucket;
-use crate::sim::cluster::SECRET;
 use crate::sim::coding::BLOCK;
+use crate::sim::handle::Handle;
 use crate::sim::plan::{Kind, Plan};
 use crate::sim::retry::{RETRY_DELAY, persist};
 
@@ -85,15 +77,15 @@ pub fn quota(refusals: u64) -> BucketChange {
     BucketChange::Quota(Some(Quota { bytes: Some(quota_bytes(refusals)), objects: None }))
 }
 
-pub async fn prepare(plan: &Plan, admin: &Admin, router: &Router) -> Arc<Bucket> {
+pub async fn prepare(handle: &Handle) -> Arc<Bucket> {
+    let Handle { plan, admin, .. } = handle;
     if plan.has(Kind::Tenants) {
-        let users: Vec<_> = [BUCKET, OUTSIDER].into_iter().flat_map(|name| new_user(admin, name)).collect();
-        while admin.change_identities(|_| Ok(users.clone())).await.is_err() {
-            sleep(RETRY_DELAY).await;
-        }
+        // They have no policy, so only ownership gives access.
+        let users = [BUCKET, OUTSIDER].map(|name| handle.user_with_key(name, &keys_of(name), None)).concat();
+        persist(|| admin.change_identities(|_| Ok(users.clone()))).await;
     }
 
-    let bucket = create_bucket(router, BUCKET).await;
+    let bucket = handle.provide_bucket(BUCKET).await;
     let retention = DefaultRetention { mode: LockMode::Compliance, period: Period::Days(1) };
     let filter = RuleFilter { less_than: Some(BRIEF_BYTES as u64), ..RuleFilter::default() };
     let expiration = Some(Expiration::Days(1));
@@ -107,23 +99,13 @@ pub async fn prepare(plan: &Plan, admin: &Admin, router: &Router) -> Arc<Bucket>
     ];
     for (kind, change) in settings {
         if plan.has(kind) {
-            persist(|| router.change_bucket(bucket.name.clone(), change.clone())).await;
+            persist(|| handle.configure(BUCKET, change.clone())).await;
         }
     }
     if plan.has(Kind::Rewind) {
         persist(|| holdfast::history::change(admin, BUCKET, HistoryChange::Extend(WINDOW))).await;
     }
     bucket
-}
-
-/// The user has no policy, so only ownership gives access.
-fn new_user(admin: &Admin, name: &str) -> [IdentityChange; 2] {
-    let keys = keys_of(name);
-    let seal = Seal::new(&ClusterSecret::new(SECRET), KEYS);
-    let sealed = seal.seal(&*admin.seams.random, &records::seal_context(&keys.access, false), keys.secret.as_bytes());
-    let key = AccessKey { user: name.to_owned(), sealed, enabled: true, expires_ms: None, created_ms: 0 };
-    let user = User { enabled: true, policies: Default::default() };
-    [IdentityChange::User(name.to_owned(), Some(user)), IdentityChange::Key(keys.access, Some(key))]
 }
 
 pub fn error_code(reply: &Reply) -> String {
@@ -137,8 +119,8 @@ pub struct Connection {
 }
 
 impl Connection {
-    pub fn new(wire: Wire, gateways: Vec<String>, keys: Keys) -> Self {
-        Self { raw: Raw::over(wire, &gateways[0], keys, TIMEOUT), gateways }
+    pub fn new(handle: &Handle, keys: Keys) -> Self {
+        Self { raw: handle.client(0, keys, TIMEOUT), gateways: handle.gateways.clone() }
     }
 
     pub fn turn(&mut self) {

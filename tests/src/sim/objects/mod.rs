@@ -13,47 +13,35 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast::Admin;
-use holdfast_cluster::router::Router;
 use holdfast_wire::bucket::Bucket;
 use http::Method;
-use parking_lot::Mutex;
 use tokio::time::sleep;
 
 pub use self::bucket::key_provider;
 use self::bucket::{BUCKET, Connection, OUTSIDER, keys_of, request};
 use self::model::{Content, KeyModel, LAG_MS, LEAD_MS, Start, Version, may_have_expired};
 use super::cluster::keys;
-use super::meetings::Meetings;
+use super::handle::Handle;
+use super::journal::{Journal, PREPARATION, Stage};
 use super::plan::{Kind, Plan};
 use super::retry::call;
-use crate::client::raw::{Call, Raw, Wire};
+use crate::client::raw::Call;
 use crate::rng::Rng;
 
 /// The number of keys that are in use at a time.
 const LIVE_KEYS: usize = 6;
 
-#[derive(Clone)]
-pub struct Objects {
-    plan: Plan,
-    meetings: Meetings,
-    progress: Arc<Mutex<Progress>>,
-}
-
-#[derive(Default)]
-struct Progress {
-    prepared_ms: Option<u64>,
-    is_finishing: bool,
-    verdict: Option<Result<u64, String>>,
-    /// The model, once the client has ended.
+/// What the client has left behind, for the checks of backups.
+pub struct Ledger {
+    plan: Arc<Plan>,
+    prepared_ms: u64,
     keys: BTreeMap<String, KeyModel>,
 }
 
 struct Client {
-    plan: Plan,
-    meetings: Meetings,
-    admin: Admin,
-    router: Router,
+    handle: Handle,
+    plan: Arc<Plan>,
+    journal: Journal,
     bucket: Arc<Bucket>,
     owner: Connection,
     outsider: Connection,
@@ -69,78 +57,54 @@ struct Client {
     quota_refusals: u64,
     /// The lengths of the bodies that the quota has admitted since the last rewind, which may exceed it.
     admitted: BTreeMap<u64, u64>,
-    acknowledged: u64,
 }
 
-impl Objects {
-    pub fn new(plan: &Plan, meetings: Meetings) -> Self {
-        Self { plan: plan.clone(), meetings, progress: Arc::default() }
+/// Prepares the bucket, changes it until the clients finish, then reads every key whose state is known.
+pub async fn run(handle: Handle) -> Result<(), String> {
+    let Handle { plan, journal, .. } = handle.clone();
+    let bucket = bucket::prepare(&handle).await;
+    let owner_keys = if plan.has(Kind::Tenants) { keys_of(BUCKET) } else { keys() };
+    for gateway in 0..handle.gateways.len() {
+        let mut raw = handle.client(gateway, owner_keys.clone(), Duration::from_secs(2));
+        call(&mut raw, Call::bucket(Method::HEAD, BUCKET)).await;
     }
+    let prepared_ms = handle.now_ms();
+    journal.end(PREPARATION);
 
-    /// Prepares the bucket, changes it until [`finish`](Self::finish), then reads every key whose state is known.
-    pub async fn run(self, admin: Admin, router: Router, wire: Wire, gateways: Vec<String>) {
-        let bucket = bucket::prepare(&self.plan, &admin, &router).await;
-        let owner_keys = if self.plan.has(Kind::Tenants) { keys_of(BUCKET) } else { keys() };
-        for gateway in &gateways {
-            let mut raw = Raw::over(wire.clone(), gateway, owner_keys.clone(), Duration::from_secs(2));
-            call(&mut raw, Call::bucket(Method::HEAD, BUCKET)).await;
-        }
-        let prepared_ms = admin.seams.clock.unix_millis();
-        self.progress.lock().prepared_ms = Some(prepared_ms);
+    let mut client = Client {
+        bucket,
+        owner: Connection::new(&handle, owner_keys),
+        outsider: Connection::new(&handle, keys_of(OUTSIDER)),
+        rng: plan.rng("objects"),
+        keys: BTreeMap::new(),
+        live: Vec::new(),
+        prefix: "0/".to_owned(),
+        // The history's horizon is a date.
+        prefix_ms: prepared_ms + LEAD_MS,
+        is_versioned: plan.has(Kind::Locks),
+        quota_refusals: 0,
+        admitted: BTreeMap::new(),
+        handle,
+        plan,
+        journal,
+    };
+    client.run().await?;
 
-        let mut client = Client {
-            plan: self.plan.clone(),
-            meetings: self.meetings.clone(),
-            admin,
-            router,
-            bucket,
-            owner: Connection::new(wire.clone(), gateways.clone(), owner_keys),
-            outsider: Connection::new(wire, gateways, keys_of(OUTSIDER)),
-            rng: self.plan.rng("objects"),
-            keys: BTreeMap::new(),
-            live: Vec::new(),
-            prefix: "0/".to_owned(),
-            // The history's horizon is a date.
-            prefix_ms: prepared_ms + LEAD_MS,
-            is_versioned: self.plan.has(Kind::Locks),
-            quota_refusals: 0,
-            admitted: BTreeMap::new(),
-            acknowledged: 0,
-        };
-        let result = client.run(&self.progress).await;
+    let ledger = Ledger { plan: client.plan, prepared_ms, keys: client.keys };
+    client.handle.with_run(|run| run.ledger = Some(Arc::new(ledger))).await;
+    Ok(())
+}
 
-        let mut progress = self.progress.lock();
-        progress.verdict = Some(result.map(|()| client.acknowledged));
-        progress.keys = client.keys;
-    }
-
-    pub fn is_prepared(&self) -> bool {
-        self.progress.lock().prepared_ms.is_some()
-    }
-
-    pub fn finish(&self) {
-        self.progress.lock().is_finishing = true;
-    }
-
-    /// The first violation, or the number of acknowledged writes once the final reads are done.
-    pub fn verdict(&self) -> Option<Result<u64, String>> {
-        self.progress.lock().verdict.clone()
-    }
-
+impl Ledger {
     /// Checks a cluster that was restored from a backup, which was taken within `span_ms` by the true time.
-    pub async fn check_restored(self, wire: Wire, gateway: String, span_ms: Range<u64>) -> Result<(), String> {
-        let expectations: Vec<_> = {
-            let progress = self.progress.lock();
-            let has_bucket = progress.prepared_ms.is_some_and(|prepared_ms| prepared_ms <= span_ms.start);
-            let is_known = |model: &KeyModel| has_bucket && model.abandoned_ms.is_none_or(|ms| ms > span_ms.end);
-            let known = progress.keys.iter().filter(|(_, model)| is_known(model));
-            let contents = |model: &KeyModel| model.since(span_ms.start, |start| start.true_ms <= span_ms.end);
-            known.map(|(key, model)| (key.clone(), contents(model))).collect()
-        };
+    pub async fn check_restored(&self, restored: &Handle, span_ms: Range<u64>) -> Result<(), String> {
+        let has_bucket = self.prepared_ms <= span_ms.start;
+        let is_known = |model: &KeyModel| has_bucket && model.abandoned_ms.is_none_or(|ms| ms > span_ms.end);
 
-        let mut root = Connection::new(wire, vec![gateway], keys());
-        for (key, expected) in expectations {
-            let read = root.read(&self.plan, request(Method::GET, &key)).await;
+        let mut root = Connection::new(restored, keys());
+        for (key, model) in self.keys.iter().filter(|(_, model)| is_known(model)) {
+            let expected = model.since(span_ms.start, |start| start.true_ms <= span_ms.end);
+            let read = root.read(&self.plan, request(Method::GET, key)).await;
             let found = read.map_err(|problem| format!("restored: {key} {problem}"))?;
 
             // A restore pauses expiry.
@@ -154,8 +118,8 @@ impl Objects {
 }
 
 impl Client {
-    async fn run(&mut self, progress: &Mutex<Progress>) -> Result<(), String> {
-        while !progress.lock().is_finishing {
+    async fn run(&mut self) -> Result<(), String> {
+        while self.journal.stage() < Stage::Finishing {
             sleep(Duration::from_millis(5 + self.rng.below(180))).await;
             self.step().await?;
         }
@@ -171,12 +135,8 @@ impl Client {
         Ok(())
     }
 
-    fn now_ms(&self) -> u64 {
-        self.admin.seams.clock.unix_millis()
-    }
-
     fn start(&self) -> Start {
-        Start { true_ms: self.now_ms(), date_ms: self.now_ms() - LAG_MS }
+        Start { true_ms: self.handle.now_ms(), date_ms: self.handle.now_ms() - LAG_MS }
     }
 
     fn model(&mut self, key: &str) -> &mut KeyModel {
@@ -208,12 +168,12 @@ impl Client {
         let violation = |problem: String| format!("{invariant}: {key} {problem}");
         let found = self.owner.read(&self.plan, request(Method::GET, key)).await.map_err(violation)?;
 
-        let now_ms = self.now_ms();
+        let now_ms = self.handle.now_ms();
         if self.model(key).observe(found, expected, start, now_ms).map_err(violation)? {
-            self.meetings.record(Kind::Lifecycle);
+            self.journal.record(Kind::Lifecycle);
         }
         if found.is_some_and(|number| bucket::is_encrypted(&self.plan, number)) {
-            self.meetings.record(Kind::Encryption);
+            self.journal.record(Kind::Encryption);
         }
         Ok(())
     }
@@ -224,7 +184,7 @@ impl Client {
     }
 
     fn is_locked(&self, version: Version) -> bool {
-        version.locked_until_ms.is_some_and(|until_ms| self.now_ms() < until_ms)
+        version.locked_until_ms.is_some_and(|until_ms| self.handle.now_ms() < until_ms)
     }
 
     /// Checks that a version is readable while its retention lasts.

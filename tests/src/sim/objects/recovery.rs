@@ -12,6 +12,7 @@ use super::Client;
 use super::bucket::{BUCKET, WINDOW};
 use super::model::{LEAD_MS, Start, is_brief};
 use crate::sim::cluster::UNDELETE;
+use crate::sim::journal::ACKNOWLEDGED;
 use crate::sim::plan::Kind;
 use crate::sim::retry::RETRY_DELAY;
 
@@ -31,10 +32,10 @@ impl Client {
         let replace = self.rng.percent(60);
         let name: ObjectKey = key.parse().expect("a key");
         let undelete = Write::Undelete(Undelete { bucket: self.bucket.id, key: name.clone(), seq, replace });
-        let written = self.router.write(&self.bucket, &name, RequestModes::default(), undelete).await;
+        let written = self.handle.router.write(&self.bucket, &name, RequestModes::default(), undelete).await;
 
         let window_ms = if has_history { WINDOW.ms() } else { UNDELETE.as_millis() as u64 };
-        let is_fresh = newest.is_some_and(|newest| self.now_ms() + LEAD_MS < newest.date_ms + window_ms);
+        let is_fresh = newest.is_some_and(|newest| self.handle.now_ms() + LEAD_MS < newest.date_ms + window_ms);
         // A nearly full disk purges retained objects early, unless a history holds them.
         let must_be_kept = is_fresh && (has_history || !self.plan.has(Kind::Full));
         // In a history, a newer version blocks an undelete even from behind a delete marker.
@@ -78,9 +79,9 @@ impl Client {
         model.retire(start, true);
         model.seq = Some(restored_seq);
 
-        self.acknowledged += 1;
+        self.journal.count(ACKNOWLEDGED, 1);
         self.expect("undelete", key, &expected, start).await?;
-        self.meetings.record(Kind::Undelete);
+        self.journal.record(Kind::Undelete);
         Ok(())
     }
 
@@ -93,7 +94,7 @@ impl Client {
 
         for attempt in 0..REWIND_ATTEMPTS {
             let applied = self.apply_rewind(to_ms).await;
-            let may_be_trimmed = to_ms + WINDOW.ms() <= self.now_ms() + LEAD_MS;
+            let may_be_trimmed = to_ms + WINDOW.ms() <= self.handle.now_ms() + LEAD_MS;
             match applied {
                 Ok((undo_ms, failed)) if attempt == 0 => {
                     return self
@@ -117,7 +118,7 @@ impl Client {
             self.abandon(&key, start);
         }
         self.prefix = format!("{}/", self.keys.len());
-        self.prefix_ms = self.now_ms();
+        self.prefix_ms = self.handle.now_ms();
         Ok(())
     }
 
@@ -127,7 +128,7 @@ impl Client {
         let mut request = RewindRequest { to, prefix: self.prefix.clone(), ..RewindRequest::default() };
         let mut failed = Vec::new();
         loop {
-            let page = rewind(&self.admin, BUCKET, &request, RewindMode::Apply).await;
+            let page = rewind(&self.handle.admin, BUCKET, &request, RewindMode::Apply).await;
             let page = page.map_err(|error| error.to_string())?;
             failed.extend(page.keys);
             request.cursor = page.next;
@@ -172,8 +173,8 @@ impl Client {
             self.expect(&invariant, &key, &expected, start).await?;
         }
 
-        self.acknowledged += 1;
-        self.meetings.record(Kind::Rewind);
+        self.journal.count(ACKNOWLEDGED, 1);
+        self.journal.record(Kind::Rewind);
         Ok(())
     }
 }

@@ -2,17 +2,18 @@
 
 use holdfast_cluster::router::RequestModes;
 use holdfast_text::timestamp;
-use holdfast_wire::condition::ReadCondition;
 use holdfast_wire::configuration::{BucketChange, Versioning};
 use holdfast_wire::id::{Seq, VersionId};
 use holdfast_wire::lock::DAY_MS;
-use holdfast_wire::request::{GetObject, RangeSpec};
+use holdfast_wire::request::GetObject;
 use http::{Method, StatusCode};
 
 use super::Client;
-use super::bucket::{self, BRIEF_BYTES, ENCRYPTION, LENGTH_CLASSES, LIFE_MS, error_code, request};
+use super::bucket::{self, BRIEF_BYTES, BUCKET, ENCRYPTION, LENGTH_CLASSES, LIFE_MS, error_code, request};
 use super::model::{Content, Start, Version, is_brief};
 use crate::client::raw::{Call, Reply};
+use crate::sim::handle::get_request;
+use crate::sim::journal::ACKNOWLEDGED;
 use crate::sim::plan::Kind;
 
 /// Clocks within 30 seconds count as agreeing, so a retention may begin that much early and end that much early.
@@ -45,12 +46,12 @@ impl Client {
 
     /// The model does not depend on the outcome.
     async fn configure(&mut self, change: BucketChange) {
-        let _ = self.router.change_bucket(self.bucket.name.clone(), change).await;
+        let _ = self.handle.configure(BUCKET, change).await;
     }
 
     pub(super) async fn note_quota_refusal(&mut self, key: &str) -> Result<(), String> {
         self.expect_unchanged("quota", key).await?;
-        self.meetings.record(Kind::Quota);
+        self.journal.record(Kind::Quota);
 
         self.quota_refusals += 1;
         self.configure(bucket::quota(self.quota_refusals)).await;
@@ -85,7 +86,7 @@ impl Client {
             return Err(format!("availability: {description} got {}: {}", reply.status, reply.text()));
         }
 
-        self.acknowledged += u64::from(reply.status.is_success());
+        self.journal.count(ACKNOWLEDGED, reply.status.is_success().into());
         Ok(Some(reply))
     }
 
@@ -122,7 +123,7 @@ impl Client {
             let locked_until_ms = is_locked.then_some(start.true_ms + DAY_MS - RETENTION_SLACK_MS);
             self.model(key).versions.push(Version { id, content, locked_until_ms });
             if self.plan.has(Kind::Versions) {
-                self.meetings.record(Kind::Versions);
+                self.journal.record(Kind::Versions);
             }
         } else if self.plan.has(Kind::Locks) {
             return Err(format!("locks hold: a PUT of {key} has made no version"));
@@ -133,20 +134,12 @@ impl Client {
 
     /// The current object's sequence number and date, if the plan needs them. S3 reports only whole seconds.
     async fn stamp(&mut self, key: &str) -> Option<(Seq, u64)> {
-        if ![Kind::Rewind, Kind::Undelete, Kind::Lifecycle].into_iter().any(|kind| self.plan.has(kind)) {
+        if !self.plan.has_any(&[Kind::Rewind, Kind::Undelete, Kind::Lifecycle]) {
             return None;
         }
 
-        let head = GetObject {
-            bucket: self.bucket.id,
-            key: key.parse().expect("a key"),
-            head: true,
-            range: RangeSpec::All,
-            condition: ReadCondition::default(),
-            version: None,
-            seq: None,
-        };
-        let got = self.router.get_excerpt(&self.bucket, RequestModes::default(), head).await.ok()?;
+        let head = GetObject { head: true, ..get_request(&self.bucket, key) };
+        let got = self.handle.router.get_excerpt(&self.bucket, RequestModes::default(), head).await.ok()?;
         Some((got.object.summary.seq, got.object.summary.modified_ms))
     }
 
@@ -171,7 +164,7 @@ impl Client {
         let delete = request(Method::DELETE, key).query("versionId", id);
         let Some(reply) = self.write(delete, &[key], refusals).await? else { return Ok(()) };
         if let Some(version) = version.filter(|_| !reply.status.is_success()) {
-            self.meetings.record(Kind::Locks);
+            self.journal.record(Kind::Locks);
             return self.expect_locked(key, version).await;
         }
         if version.is_some_and(|version| self.is_locked(version)) {
@@ -228,7 +221,7 @@ impl Client {
             if reply.status != StatusCode::FORBIDDEN {
                 return Err(format!("tenants apart: another user's {method} of {key} got {}", reply.status));
             }
-            self.meetings.record(Kind::Tenants);
+            self.journal.record(Kind::Tenants);
         }
         self.expect_unchanged("tenants apart", key).await
     }

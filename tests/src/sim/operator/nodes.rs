@@ -163,9 +163,8 @@ impl JobContext {
         }
         let voting = self.with_cluster(move |site| site.custody.voter_sets().find(|set| set.contains(&id)).cloned());
         if let Some(voters) = voting.await {
-            self.shared
-                .lock()
-                .report(Err(format!("commands hold: {subject} has succeeded, but {voters:?} still vote")));
+            let violation = format!("commands hold: {subject} has succeeded, but {voters:?} still vote");
+            self.handle.journal.report(Err(violation));
         }
         while way == DecommissionMethod::DrainAndInspect
             && let left @ 1.. = self.with_cluster(move |site| site.cluster.blob_files(at).len()).await
@@ -234,7 +233,7 @@ impl JobContext {
     /// `give_up_after`.
     pub(super) async fn remove(&self, subject: &str, id: NodeId, give_up_after: Option<Duration>) -> bool {
         let (began, mut listed) = (Instant::now(), true);
-        let lose_data = self.plan.has(Kind::LoseData);
+        let lose_data = self.handle.plan.has(Kind::LoseData);
         loop {
             let progress = match listed {
                 true => node::remove(&self.admin, &id.to_string(), RemovalOptions { lose_data, ..ACCEPTED }).await,

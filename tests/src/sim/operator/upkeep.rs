@@ -12,7 +12,6 @@ use holdfast_replica::node::RestoreConfig;
 use holdfast_replica::protocol::SCRUB;
 use holdfast_wire::id::GroupId;
 use holdfast_wire::scrub::{ScrubCommand, ScrubState};
-use holdfast_wire::seam::Seams;
 use holdfast_wire::split::SplitRequest;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
@@ -37,17 +36,19 @@ pub struct Backup {
     pub archived: usize,
 }
 
-/// The location of a run's backups, which share their blobs.
-#[derive(Clone)]
-pub(super) struct BackupLocation {
-    pub files: Arc<SimulatedFiles>,
-    pub seams: Seams,
+#[derive(Default)]
+pub struct Backups {
+    /// Their location, in which they share their blobs.
+    files: Option<Arc<SimulatedFiles>>,
+    /// The number of backups that are under way or have succeeded.
+    begun: u64,
+    pub succeeded: Vec<Backup>,
 }
 
 impl JobContext {
     /// Requests one split after the other, or several at once.
     pub(super) async fn keep_splitting(&self, mut rng: Rng) {
-        sleep(Duration::from_millis(rng.below(self.plan[Setting::SplitMs].min(4000)))).await;
+        sleep(Duration::from_millis(rng.below(self.handle.plan[Setting::SplitMs].min(4000)))).await;
         while !self.is_ending() {
             let position = rng.next_u64() as usize;
             let shards = self.with_cluster(move |site| shards_to_split(site, position)).await;
@@ -56,7 +57,7 @@ impl JobContext {
             if let count @ 2.. = self.with_cluster(|site| site.cluster.splits_under_way()).await {
                 self.note(format!("{count} splits are under way at once"));
             }
-            self.rest(self.plan[Setting::SplitMs] + rng.below(200)).await;
+            self.rest(self.handle.plan[Setting::SplitMs] + rng.below(200)).await;
         }
     }
 
@@ -64,22 +65,23 @@ impl JobContext {
     pub(super) async fn split(&self, shard: GroupId) {
         match plan::split(&self.admin, SplitRequest { shard, dry_run: false }).await {
             Ok(split) => self.note(format!("split shard {shard}: shard {} is to begin", split.new)),
-            Err(error) => self.shared.lock().events.push(format!("operator: split shard {shard}: {error}")),
+            Err(error) => self.handle.journal.note(format!("operator: split shard {shard}: {error}")),
         }
     }
 
     /// `holdfast backup create`.
     pub(super) async fn back_up(&self) {
-        {
-            let mut shared = self.shared.lock();
-            if shared.backups_begun >= BACKUPS_MAX {
+        let files = {
+            let mut backups = self.backups.lock();
+            if backups.begun >= BACKUPS_MAX {
                 return;
             }
-            shared.backups_begun += 1;
-        }
+            backups.begun += 1;
+            backups.files.get_or_insert_with(|| Arc::new(SimulatedFiles::new(self.handle.plan.seed))).clone()
+        };
         self.note("backup: begins".to_owned());
-        let BackupLocation { files, seams } = self.location.clone();
-        let began_ms = seams.clock.unix_millis();
+        let seams = &self.handle.admin.seams;
+        let began_ms = self.handle.now_ms();
         let archived = self.archive.acknowledged();
 
         let (done, outcome) = oneshot::channel();
@@ -89,24 +91,24 @@ impl JobContext {
             site.cluster.clients.spawn_local(async move { drop(done.send(created.await)) });
         })
         .await;
-        self.shared.lock().waits.insert("backup".to_owned(), "it has not ended".to_owned());
+        self.handle.journal.wait("backup", "it has not ended");
         let outcome = outcome.await.expect("the clients' host is never killed");
         self.conclude("backup", &format!("{outcome:?}"));
 
-        let mut shared = self.shared.lock();
+        let mut backups = self.backups.lock();
         match outcome.ok().filter(|created| created.missing_objects == 0) {
-            Some(created) => shared.backups.push(Backup {
-                restore: backup_simulation::restore_config(&created.name, files, &seams),
-                span_ms: began_ms..seams.clock.unix_millis(),
+            Some(created) => backups.succeeded.push(Backup {
+                restore: backup_simulation::restore_config(&created.name, files, seams),
+                span_ms: began_ms..self.handle.now_ms(),
                 archived,
             }),
-            None => shared.backups_begun -= 1,
+            None => backups.begun -= 1,
         }
     }
 
     /// `holdfast cluster erasure off`, and later `on`, which is refused if the cluster has shrunk in between.
     pub(super) async fn toggle_erasure(&self, mut rng: Rng) -> Result<(), String> {
-        if self.plan.has(Kind::Erasure) {
+        if self.handle.plan.has(Kind::Erasure) {
             self.switch(false).await?;
             self.rest(rng.below(4000)).await;
             let _ = self.switch(true).await;

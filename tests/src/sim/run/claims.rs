@@ -1,14 +1,15 @@
 //! The checks of *honest status* that need a quiet cluster: the tolerance, the sizes, and the report of a loss.
 
+use futures::FutureExt;
 use holdfast::cluster::Cluster as Admin;
 use holdfast::cluster::status::ClusterStatus;
-use holdfast_cluster::router::Router;
 use holdfast_replica::file::Files;
 use holdfast_wire::id::{BlobId, GroupId};
 
-use super::{Simulation, Slot, WHOLE_WITHIN};
+use super::{Simulation, WHOLE_WITHIN};
 use crate::sim::cluster::{name, names};
 use crate::sim::coding::file::SimBlobFile;
+use crate::sim::handle::Handle;
 
 /// The pause between two requests for the status, in milliseconds.
 const POLL_MS: u64 = 200;
@@ -17,8 +18,8 @@ type Tick = fn(&mut Simulation) -> Result<(), String>;
 
 impl Simulation {
     /// Takes down as many nodes or zones as the status says may fail, and then writes to the archive and reads all of it.
-    pub(super) fn survive_as_claimed(&mut self, admin: &Admin, router: &Router) -> Result<(), String> {
-        let observer = admin.clone();
+    pub(super) fn survive_as_claimed(&mut self, handle: &Handle) -> Result<(), String> {
+        let observer = handle.admin.cluster.clone();
         let tolerance = self.on_clients("the status is read", async move { Ok(observer.status()) })?;
         let tolerance = tolerance.and_then(|status| status.tolerance).ok_or("honest status: it has no tolerance")?;
 
@@ -33,10 +34,11 @@ impl Simulation {
         }
         victims.iter().for_each(|at| self.cluster.take_down(*at, u64::MAX));
 
-        let (archive, router) = (self.archive.clone(), router.clone());
+        let archive = self.archive.clone();
+        let handle = handle.clone();
         let served = self.on_clients(&format!("the archive is served without [{}]", names(&victims)), async move {
             archive.add_one().await;
-            archive.read_first(archive.acknowledged(), &router).await
+            archive.read_first(archive.acknowledged(), &handle).await
         });
         victims.into_iter().for_each(|at| self.cluster.take_down(at, 0));
         served.map_err(|violation| format!("{violation}; the status has said: {tolerance}"))
@@ -120,20 +122,18 @@ impl Simulation {
     ) -> Result<(), String> {
         let deadline = self.cluster.now_ms() + WHOLE_WITHIN;
         loop {
-            let response: Slot<Option<ClusterStatus>> = Slot::default();
-            let (slot, admin, next_ms) = (response.clone(), admin.clone(), self.cluster.now_ms() + POLL_MS);
-            self.cluster.clients.spawn(async move {
+            let next_ms = self.cluster.now_ms() + POLL_MS;
+            let admin = admin.clone();
+            let request = self.cluster.clients.spawn_task(async move {
                 admin.refresh_storage().await;
-                let mut status = admin.status();
-                if let Some(status) = &mut status {
-                    admin.name_unreadable(status).await;
-                }
-                *slot.lock() = Some(status);
+                let mut status = admin.status()?;
+                admin.name_unreadable(&mut status).await;
+                Some(status)
             });
-            while response.lock().is_none() {
+            while !request.is_finished() {
                 tick(self)?;
             }
-            let status = response.lock().take().flatten();
+            let status = request.now_or_never().and_then(Result::ok).flatten();
             if status.as_ref().is_some_and(|status| agrees(self, status)) {
                 self.note(what.to_owned());
                 return Ok(());

@@ -1,24 +1,25 @@
 //! Starts the clients of a run before its faults, and collects their verdicts afterwards.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_cluster::router::Router;
-use parking_lot::Mutex;
+use futures::FutureExt;
 
-use super::{FORMED_WITHIN, SCAN_WITHIN, Simulation, Slot, WHOLE_WITHIN};
+use super::{FORMED_WITHIN, SCAN_WITHIN, Simulation, WHOLE_WITHIN};
 use crate::check::Report;
-use crate::client::raw::{Raw, Wire};
 use crate::history::workload::{self, Workload};
 use crate::sim::cluster::keys;
-use crate::sim::coding;
-use crate::sim::feed::{FeedLimit, FeedOperator, Phase, WEBHOOK};
+use crate::sim::feed::{self, FEED, WEBHOOK};
+use crate::sim::handle::Handle;
+use crate::sim::journal::{ACKNOWLEDGED, OPERATIONS, PREPARATION, Stage};
 use crate::sim::migration::MigrationOperator;
-use crate::sim::objects::Objects;
 use crate::sim::plan::{Kind, Setting};
 use crate::sim::retry::call;
 use crate::sim::source::SOURCE;
+use crate::sim::{coding, objects};
 
+const ARCHIVE: &str = "the archive";
+const OBJECTS: &str = "the client with features";
+const MIGRATION: &str = "the migration";
 /// Faults wait at most this long for the first fragments.
 const CODED_WITHIN: u64 = 6000;
 /// After the last fault the migrations must be finished within this long. It allows for one that has to start again.
@@ -28,7 +29,7 @@ const MIGRATED_WITHIN: u64 = 90_000;
 const DELIVERED_WITHIN: u64 = 150_000;
 /// The checks of a shorter history may be inconclusive.
 const OPERATIONS_MIN: u64 = 40;
-/// The features that the client of [`Objects`] uses.
+/// The features that the client of [`objects`] uses.
 const OBJECT_FEATURES: [Kind; 8] = [
     Kind::Versions,
     Kind::Locks,
@@ -41,11 +42,9 @@ const OBJECT_FEATURES: [Kind; 8] = [
 ];
 
 impl Simulation {
-    pub(super) fn start_clients(&mut self, admin: &holdfast::Admin, router: &Router) -> Result<Workload, String> {
-        let plan = self.cluster.plan.clone();
+    pub(super) fn start_clients(&mut self, handle: &Handle) -> Result<Workload, String> {
+        let plan = &handle.plan;
         let migrates = plan.has(Kind::Migration);
-        let wire = Wire(self.cluster.client_net());
-        let gateways = self.cluster.gateways();
         let workload = workload::Plan {
             clients: plan[Setting::Clients] as u32,
             directories: if plan.has(Kind::Directory) { 1 } else { 8 },
@@ -56,16 +55,17 @@ impl Simulation {
             repeats: !migrates,
             large: plan.has(Kind::Large),
             seed: plan.seed,
-            net: wire.clone(),
-            ..workload::Plan::new(gateways.clone(), keys(), "simulated")
+            net: handle.wire.clone(),
+            ..workload::Plan::new(handle.gateways.clone(), keys(), "simulated")
         };
 
-        self.cluster.clients.spawn(self.archive.clone().write(router.clone()));
-        self.until("the archive has its first objects", FORMED_WITHIN, |run| run.archive.is_filled())?;
+        self.start(ARCHIVE, self.archive.clone().write(handle.clone()))?;
         if migrates {
-            self.begin_migration(MigrationOperator::new(admin.clone(), workload.clone(), self.meetings.clone()))?;
+            self.start(MIGRATION, MigrationOperator { handle: handle.clone(), plan: workload.clone() }.run())?;
+            // With a distant source, clients meet more keys that have not been copied yet.
+            self.cluster.net.set_distance(SOURCE, *plan.rng("distance").pick(&[0, 30_000, 150_000]));
         } else {
-            let mut raw = Raw::over(wire.clone(), &gateways[0], keys(), workload.timeout);
+            let mut raw = handle.client(0, keys(), workload.timeout);
             let preparations = workload.preparations();
             self.on_clients("the buckets are created", async move {
                 for preparation in preparations {
@@ -77,25 +77,26 @@ impl Simulation {
 
         self.cluster.slow_down();
         if plan.has_any(&OBJECT_FEATURES) {
-            let objects = Objects::new(&plan, self.meetings.clone());
-            self.cluster.clients.spawn(objects.clone().run(admin.clone(), router.clone(), wire, gateways));
-            self.until("the bucket with features is prepared", FORMED_WITHIN, |_| objects.is_prepared())?;
-            self.objects = Some(objects);
+            self.start(OBJECTS, objects::run(handle.clone()))?;
         }
         if plan.has(Kind::Erasure) && !plan.has(Kind::Recode) {
-            self.begin_coding(admin.cluster.clone())?;
+            self.begin_coding(handle.admin.cluster.clone())?;
         }
         if plan.has(Kind::Feed) {
-            self.begin_feed(FeedOperator {
-                admin: admin.clone(),
-                router: router.clone(),
-                plan: workload.clone(),
-                keeps_workload: !migrates,
-                limit: FeedLimit::of(&plan),
-                log: self.feed.clone(),
-            })?;
+            self.start(FEED, feed::run(handle.clone(), workload.clone(), self.cluster.net.host(WEBHOOK)))?;
         }
         self.on_clients("clients run", async move { Ok(Workload::start(workload)) })
+    }
+
+    /// Starts a client, and waits until it is prepared.
+    fn start(
+        &mut self,
+        subject: &'static str,
+        work: impl Future<Output = Result<(), String>> + Send + 'static,
+    ) -> Result<(), String> {
+        self.journal.wait(PREPARATION, subject);
+        self.cluster.clients.spawn(self.journal.track(subject, work));
+        self.until(&format!("{subject} is prepared"), FORMED_WITHIN, |run| run.journal.has_ended(PREPARATION))
     }
 
     /// Turns erasure coding on. Nothing is coded while a voter is away, so most seeds let the backlog be coded before
@@ -105,86 +106,37 @@ impl Simulation {
         let late = rng.percent(20).then(|| Duration::from_millis(rng.below(1000)));
         self.cluster.clients.spawn(coding::turn_on(admin, late.unwrap_or_default()));
 
-        let has_begun =
-            |run: &Self| run.custody.history.paths.background > 0 && run.custody.uploads.stats().fragments > 0;
+        let has_begun = |run: &Self| run.custody.history.paths.background > 0 && run.custody.uploads.fragments > 0;
         self.run_for(if late.is_some() { 0 } else { CODED_WITHIN }, has_begun)
-    }
-
-    fn begin_migration(&mut self, operator: MigrationOperator) -> Result<(), String> {
-        self.migration = operator.log.clone();
-        let attaching = operator.clone();
-        self.on_clients("the remote buckets are attached", async move {
-            attaching.attach().await;
-            Ok(())
-        })?;
-        self.cluster.clients.spawn(operator.run());
-
-        // With a distant source, clients meet more keys that have not been copied yet.
-        let distance_us = *self.cluster.plan.rng("distance").pick(&[0, 30_000, 150_000]);
-        self.cluster.net.set_distance(SOURCE, distance_us);
-        Ok(())
-    }
-
-    fn begin_feed(&mut self, operator: FeedOperator) -> Result<(), String> {
-        self.cluster.clients.spawn(operator.run(self.cluster.net.host(WEBHOOK), self.meetings.clone()));
-        self.until("the bucket has a target", FORMED_WITHIN, |run| {
-            let log = run.feed.lock();
-            log.phase == Phase::Faults || log.result.is_some()
-        })?;
-        self.feed.lock().result.clone().transpose().map(drop)
-    }
-
-    fn finish_feed(&mut self) -> Result<(), String> {
-        self.feed.lock().phase = Phase::Provoking;
-        let ended = self.until("the feed is drained", DELIVERED_WITHIN, |run| run.feed.lock().result.is_some());
-
-        let mut log = std::mem::take(&mut *self.feed.lock());
-        self.feed.lock().phase = Phase::Drained;
-        ended.map_err(|violation| format!("{violation}; the feed is {:?}: {}", log.phase, log.status))?;
-        self.note(log.result.take().ok_or("the feed has no result")??);
-        Ok(())
-    }
-
-    fn finish_migration(&mut self) -> Result<(), String> {
-        self.until("the migrations are finished", MIGRATED_WITHIN, |run| run.migration.lock().result.is_some())?;
-        self.migration.lock().result.take().transpose().map_err(|violation| format!("migration: {violation}"))?;
-        self.cluster.net.set_distance(SOURCE, 0);
-        self.note(format!("the cache tier had {} hits", self.cluster.tier.as_ref().map_or(0, |tier| tier.hits())));
-        Ok(())
     }
 
     /// Stops all clients, lets them read everything again, and checks what they have seen.
     pub(super) fn finish_clients(&mut self, workload: Workload) -> Result<(), String> {
-        if self.cluster.plan.has(Kind::Migration) {
-            self.finish_migration()?;
+        if let Some(tier) = self.cluster.tier.clone() {
+            self.await_end(MIGRATION, MIGRATED_WITHIN)?;
+            self.cluster.net.set_distance(SOURCE, 0);
+            self.note(format!("the cache tier had {} hits", tier.hits()));
         }
         let wanted = OPERATIONS_MIN.max(workload.operations() + 2 * self.cluster.plan[Setting::Clients]);
         self.until("operations resume", WHOLE_WITHIN, |_| workload.operations() >= wanted)?;
 
-        self.archive.finish();
-        self.objects.iter().for_each(Objects::finish);
-        let scanned: Slot<_> = Arc::new(Mutex::new(None));
-        let slot = scanned.clone();
-        self.cluster.clients.spawn(async move {
+        self.journal.advance(Stage::Finishing);
+        let scan = self.cluster.clients.spawn_task(async move {
             let mut finished = workload.stop().await;
             let unread = finished.scan().await;
-            *slot.lock() = Some((finished, unread));
+            (finished, unread)
         });
-        if self.cluster.plan.has(Kind::Feed) {
-            self.finish_feed()?;
-        }
-
-        let verdict = |run: &Self| run.objects.as_ref().map_or(Some(Ok(0)), Objects::verdict);
+        self.await_end(FEED, DELIVERED_WITHIN)?;
         self.until("everything is read again", SCAN_WITHIN, |run| {
-            scanned.lock().is_some() && run.archive.has_ended() && verdict(run).is_some()
+            scan.is_finished() && run.journal.has_ended(ARCHIVE) && run.journal.has_ended(OBJECTS)
         })?;
-        let (finished, unread) = scanned.lock().take().ok_or("the scan has no result")?;
+
+        let (finished, unread) = scan.now_or_never().and_then(Result::ok).ok_or("the scan has no result")?;
         let history = &finished.history;
-        self.figures.operations += history.operations() as u64;
-        self.figures.acknowledged += (history.acknowledged() + self.archive.acknowledged()) as u64;
-        self.figures.acknowledged += verdict(self).ok_or("the bucket with features has no result")??;
-        self.trace.extend(history.records.iter().map(|record| format!("{record:?}")));
-        self.trace.extend(history.versioned.iter().map(|record| format!("{record:?}")));
+        self.journal.count(OPERATIONS, history.operations() as u64);
+        self.journal.count(ACKNOWLEDGED, (history.acknowledged() + self.archive.acknowledged()) as u64);
+        history.records.iter().for_each(|record| self.note(format!("{record:?}")));
+        history.versioned.iter().for_each(|record| self.note(format!("{record:?}")));
 
         let mut report = Report::of(history);
         report.and_answers(&finished.statuses, history.keys() as u64, &unread);

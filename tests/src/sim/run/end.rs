@@ -30,7 +30,7 @@ impl Simulation {
     fn took_every_path(&self) -> Result<(), String> {
         let paths = self.custody.history.paths;
         match self.cluster.plan.has(Kind::Recode) && [paths.in_put, paths.fallbacks, paths.background].contains(&0) {
-            true => Err(format!("inconclusive: the run has {paths}")),
+            true => Err(format!("inconclusive: the run has {paths:?}")),
             false => Ok(()),
         }
     }

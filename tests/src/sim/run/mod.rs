@@ -7,31 +7,30 @@ mod end;
 mod progress;
 mod restore;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
-use holdfast_cluster::router::Router;
+use futures::FutureExt;
 use holdfast_wire::heartbeat::GroupStatus;
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
+use tokio::task::JoinHandle;
 
 use super::acknowledgements::AcknowledgementChecker;
 use super::archive::Archive;
-use super::cluster::{Cluster, ClusterAccess, admin_with_remotes, name};
+use super::cluster::{Cluster, ClusterAccess, name};
 use super::custody::Custody;
 use super::durable::Durable;
 use super::faults::Adversary;
-use super::feed::FeedLog;
+use super::handle::Handle;
 use super::homes::HomeChecker;
 use super::invariants::InvariantChecker;
-use super::meetings::Meetings;
-use super::migration::MigrationLog;
-use super::objects::Objects;
-use super::operator::Operator;
+use super::journal::{ACKNOWLEDGED, Entries, FAULTS, Journal, OPERATIONS, SIMULATED_MS, Stage};
+use super::objects::Ledger;
+use super::operator::{self, Backups};
 use super::pending::PendingChecker;
 use super::plan::{Kind, Plan, Setting};
 use super::sites::Partner;
-use super::stats::{RunStats, SimCodingStats};
 use super::status::StatusChecker;
 
 /// The interval between durability checks, in milliseconds.
@@ -47,6 +46,7 @@ const WHOLE_WITHIN: u64 = 40_000;
 const MOVED_WITHIN: u64 = 150_000;
 /// The final scan may take this long.
 const SCAN_WITHIN: u64 = 120_000;
+const OPERATOR: &str = "the operator";
 /// The features that are in effect whenever a write is acknowledged.
 const AMBIENT: [Kind; 6] = [Kind::Embedded, Kind::BlobDisk, Kind::Domains, Kind::Drift, Kind::LeaderAck, Kind::AckAll];
 
@@ -59,7 +59,8 @@ pub struct Run {
     pub trace: Vec<String>,
     /// The failure, if any.
     pub violation: Option<String>,
-    pub figures: RunStats,
+    /// The counters, which show what it has exercised.
+    pub figures: String,
     /// The kinds that have met.
     pub pairs: BTreeSet<(Kind, Kind)>,
 }
@@ -74,32 +75,38 @@ impl Run {
 }
 
 pub fn run(plan: &Plan) -> Run {
-    let mut simulation = Simulation::new(plan, Meetings::default());
-    simulation.trace.push(plan.to_string());
-    simulation.partner = plan.has(Kind::Sites).then(|| Box::new(Partner::new(plan, simulation.meetings.clone())));
+    let mut simulation = Simulation::new(plan);
+    simulation.note(plan.to_string());
+    simulation.partner = plan.has(Kind::Sites).then(|| Box::new(Partner::new(plan)));
 
     let violation = simulation.through().err();
     if let Some(violation) = &violation {
         simulation.note(format!("VIOLATION: {violation}"));
     }
     simulation.add_up();
-    Run { trace: simulation.trace, violation, figures: simulation.figures, pairs: simulation.meetings.pairs() }
+    let Entries { trace, figures, pairs, .. } = simulation.journal.take();
+    Run { trace, violation, figures: describe(figures), pairs }
+}
+
+/// `make prove` reads the first four figures by their position.
+fn describe(mut figures: BTreeMap<&str, u64>) -> String {
+    let seconds = figures.remove(SIMULATED_MS).unwrap_or(0) as f64 / 1000.0;
+    let first = [FAULTS, OPERATIONS, ACKNOWLEDGED].map(|figure| (figure, figures.remove(figure).unwrap_or(0)));
+    let counts = first.into_iter().chain(figures).map(|(figure, count)| format!("{count} {figure}"));
+    format!("{seconds:.1} s simulated, {}", counts.collect::<Vec<_>>().join(", "))
 }
 
 /// One cluster with its faults, operator, clients and checkers.
 pub(super) struct Simulation {
     pub cluster: Cluster,
-    pub adversary: Adversary,
-    pub operator: Option<Operator>,
+    pub journal: Journal,
     /// The second site, which ticks with this one.
     pub partner: Option<Box<Partner>>,
-    pub trace: Vec<String>,
-    pub figures: RunStats,
-    meetings: Meetings,
+    pub ledger: Option<Arc<Ledger>>,
+    adversary: Adversary,
+    operator: Option<JoinHandle<()>>,
+    backups: Arc<Mutex<Backups>>,
     archive: Archive,
-    objects: Option<Objects>,
-    migration: Arc<Mutex<MigrationLog>>,
-    feed: Arc<Mutex<FeedLog>>,
     watch: InvariantChecker,
     homes: Option<HomeChecker>,
     acknowledgements: Option<AcknowledgementChecker>,
@@ -113,23 +120,18 @@ pub(super) struct Simulation {
     counts: (u64, u64),
 }
 
-/// Receives the result of a task on the clients' host.
-type Slot<T> = Arc<Mutex<Option<T>>>;
-
 impl Simulation {
-    pub fn new(plan: &Plan, meetings: Meetings) -> Self {
+    pub fn new(plan: &Plan) -> Self {
+        let cluster = Cluster::new(plan);
         Self {
-            cluster: Cluster::new(plan),
-            adversary: Adversary::new(plan, meetings.clone()),
-            operator: None,
+            journal: cluster.journal.clone(),
+            cluster,
             partner: None,
-            trace: Vec::new(),
-            figures: RunStats::default(),
-            meetings,
-            archive: Archive::new(plan),
-            objects: None,
-            migration: Arc::default(),
-            feed: Arc::default(),
+            ledger: None,
+            adversary: Adversary::new(plan),
+            operator: None,
+            backups: Arc::default(),
+            archive: Archive::default(),
             watch: InvariantChecker::default(),
             homes: plan.has(Kind::Rearrange).then(HomeChecker::default),
             acknowledgements: plan.has(Kind::Probes).then(|| AcknowledgementChecker::new(plan.seed)),
@@ -144,7 +146,8 @@ impl Simulation {
 
     /// Starts the checkers over, because the cluster has been replaced by an older state of itself.
     pub fn forget_history(&mut self) {
-        self.operator = None;
+        self.operator.take().iter().for_each(JoinHandle::abort);
+        self.journal.end(OPERATOR);
         self.custody = Custody::default();
         self.watch = InvariantChecker::default();
         self.durable = Durable::default();
@@ -153,20 +156,20 @@ impl Simulation {
         self.acknowledgements = None;
     }
 
-    pub fn note(&mut self, what: String) {
-        self.trace.push(format!("{:>7} {what}", self.cluster.now_ms()));
+    fn note(&self, event: String) {
+        self.journal.note(event);
     }
 
     /// Grows with each acknowledged write. Without an archive, any applied entry counts.
     fn progress(&self) -> u64 {
-        match self.archive.is_filled() {
-            true => self.archive.acknowledged() as u64,
-            false => self.custody.groups.values().map(|shard| shard.applied).sum(),
+        match self.cluster.plan[Setting::Clients] {
+            0 => self.custody.groups.values().map(|shard| shard.applied).sum(),
+            _ => self.archive.acknowledged() as u64,
         }
     }
 
     pub fn tick(&mut self) -> Result<(), String> {
-        self.act()?;
+        self.act(self.progress())?;
         for at in std::mem::take(&mut self.cluster.swapped) {
             self.watch.forget(at);
             self.durable.forget(at);
@@ -182,44 +185,40 @@ impl Simulation {
         stepped
     }
 
-    /// Lets the operator, the adversary and the supervisor change the cluster.
-    fn act(&mut self) -> Result<(), String> {
-        self.meetings.set_time(self.cluster.now_ms());
-        let counts = (self.progress(), self.custody.uploads.stats().fragments);
+    pub fn access(&mut self) -> (ClusterAccess<'_>, &mut Adversary) {
+        let calm = self.adversary.is_idle();
+        (ClusterAccess { cluster: &mut self.cluster, custody: &self.custody, calm }, &mut self.adversary)
+    }
+
+    /// Lets the tasks, the adversary and the supervisor change the cluster.
+    fn act(&mut self, progress: u64) -> Result<(), String> {
+        let counts = (progress, self.custody.uploads.fragments);
         let before = std::mem::replace(&mut self.counts, counts);
         if counts.0 > before.0 {
-            AMBIENT.into_iter().filter(|kind| self.cluster.plan.has(*kind)).for_each(|kind| self.meetings.record(kind));
+            AMBIENT.into_iter().filter(|kind| self.cluster.plan.has(*kind)).for_each(|kind| self.journal.record(kind));
         }
         if counts.1 > before.1 {
-            self.meetings.record(Kind::Erasure);
+            self.journal.record(Kind::Erasure);
         }
 
-        let mut site =
-            ClusterAccess { cluster: &mut self.cluster, custody: &self.custody, calm: self.adversary.is_idle() };
-        let mut events = std::mem::take(&mut self.migration.lock().events);
-        if let Some(operator) = &self.operator {
-            events.extend(operator.act(&mut site)?);
-        }
-        events.extend(self.adversary.act(&mut site, counts.0));
-        events.into_iter().for_each(|event| self.note(event));
-
-        self.cluster.supervise()?.into_iter().for_each(|event| self.note(event));
-        Ok(())
+        let actions = std::mem::take(&mut *self.cluster.actions.lock());
+        actions.into_iter().for_each(|action| action(self));
+        let (mut site, adversary) = self.access();
+        adversary.act(&mut site, progress);
+        self.cluster.supervise()
     }
 
     fn check(&mut self) -> Result<(), String> {
         if let Some(panic) = PANIC.get() {
             return Err(format!("no panic: {panic}"));
         }
-        self.objects.as_ref().and_then(Objects::verdict).transpose()?;
+        self.journal.verdict()?;
 
         let spacing = self.cluster.plan[Setting::Spacing];
         self.watch.check(&self.cluster)?;
         self.status.check(&self.cluster, &self.custody)?;
         self.watch.left.drain(..).for_each(|member| self.durable.forget_member(member));
-        for event in self.custody.check(&self.cluster, &self.watch.furthest, self.archive.take_acked_by_all())? {
-            self.note(event);
-        }
+        self.custody.check(&self.cluster, &self.watch.furthest, self.archive.take_acked_by_all())?;
         self.pending.check(&self.cluster, &self.custody, spacing)?;
         if let Some(acknowledgements) = &mut self.acknowledgements {
             acknowledgements.check(&self.cluster)?;
@@ -260,14 +259,14 @@ impl Simulation {
         what: &str,
         work: impl Future<Output = Result<T, String>> + Send + 'static,
     ) -> Result<T, String> {
-        let result = Slot::default();
-        let slot = result.clone();
-        self.cluster.clients.spawn(async move {
-            let done = work.await;
-            *slot.lock() = Some(done);
-        });
-        self.until(what, SCAN_WITHIN, |_| result.lock().is_some())?;
-        result.lock().take().ok_or("the clients' host has no result")?
+        let task = self.cluster.clients.spawn_task(work);
+        self.until(what, SCAN_WITHIN, |_| task.is_finished())?;
+        task.now_or_never().and_then(Result::ok).ok_or("the clients' host has no result")?
+    }
+
+    /// Waits for the end of a task that the journal tracks, if it has begun.
+    pub fn await_end(&mut self, subject: &str, within: u64) -> Result<(), String> {
+        self.until(&format!("{subject} has ended"), within, |run| run.journal.has_ended(subject))
     }
 
     pub fn complaints(&self) -> Vec<String> {
@@ -285,51 +284,43 @@ impl Simulation {
             format!("{} {state}{}", name(at), groups.collect::<String>())
         };
 
-        let jobs = self.operator.iter().flat_map(Operator::pending);
         let partner = self.partner.iter().flat_map(|partner| partner.complaints());
-        self.cluster.enabled_machines().map(describe).chain(jobs).chain(partner).collect()
+        self.cluster.enabled_machines().map(describe).chain(self.journal.waits()).chain(partner).collect()
     }
 
     /// Waits until clients may begin, and connects the operator.
-    pub fn prepare(&mut self) -> Result<(holdfast::Admin, Router), String> {
+    pub fn prepare(&mut self) -> Result<Handle, String> {
         let plan = &self.cluster.plan;
         let voters = (!plan.has(Kind::Eager)).then(|| plan[Setting::Nodes].min(plan[Setting::Replicas]) as usize);
         self.until("the cluster is formed", FORMED_WITHIN, |run| {
             voters.is_none_or(|count| run.custody.voter_sets().all(|set| set.len() == count)) && run.cluster.is_ready()
         })?;
 
-        let connect = self.cluster.connect();
-        let (router, cluster, seams) = self.on_clients("the operator is connected", async { Ok(connect.await) })?;
-        let admin = admin_with_remotes(cluster, seams);
-        self.operator = Some(Operator::new(&self.cluster.plan, &admin, self.archive.clone(), self.meetings.clone()));
-        Ok((admin, router))
+        self.on_clients("the operator is connected", Handle::connect(&self.cluster).map(Ok))
     }
 
-    /// Lets faults and jobs begin, or stops new ones.
-    pub fn disturb(&mut self, is_on: bool) {
-        self.adversary.is_on = is_on;
-        match &self.operator {
-            Some(operator) if is_on => operator.start(&self.cluster),
-            Some(operator) => operator.wind_up(),
-            None => {}
-        }
+    /// Lets faults and jobs begin.
+    pub fn disturb(&mut self, handle: Handle) {
+        self.journal.advance(Stage::Faults);
+        let work = operator::run(handle, self.archive.clone(), self.backups.clone());
+        self.operator = Some(self.cluster.clients.spawn_task(self.journal.track(OPERATOR, work)));
     }
 
     fn through(&mut self) -> Result<(), String> {
         let plan = self.cluster.plan.clone();
-        let (admin, router) = self.prepare()?;
+        let handle = self.prepare()?;
         if let Some(script) = plan.progress_script() {
-            return self.check_progress(script, &admin);
+            return self.check_progress(script, handle);
         }
 
-        let workload = (plan[Setting::Clients] > 0).then(|| self.start_clients(&admin, &router)).transpose()?;
+        let workload = (plan[Setting::Clients] > 0).then(|| self.start_clients(&handle)).transpose()?;
         Partner::begin(self)?;
-        self.disturb(true);
-        let has_ended = |run: &Self| run.partner.as_ref().is_some_and(|partner| partner.wants_calm());
-        self.run_for(1000 * plan[Setting::Safety] * plan[Setting::Length], has_ended)?;
-        self.disturb(false);
+        self.disturb(handle.clone());
+        // The script of two sites may end the faults early.
+        let faults_ms = 1000 * plan[Setting::Safety] * plan[Setting::Length];
+        self.run_for(faults_ms, |run| run.journal.stage() > Stage::Faults)?;
+        self.journal.advance(Stage::Calm);
 
-        Partner::calm_down(self);
         self.until("all faults have ended", WHOLE_WITHIN, |run| run.adversary.is_idle())?;
         if workload.is_some() {
             let before = self.progress();
@@ -340,23 +331,23 @@ impl Simulation {
 
         if let Some(workload) = workload {
             self.finish_clients(workload)?;
-            self.survive_as_claimed(&admin.cluster, &router)?;
+            self.survive_as_claimed(&handle)?;
         }
-        let backups = self.operator.as_ref().map(Operator::take_backups).unwrap_or_default();
+        let backups = std::mem::take(&mut self.backups.lock().succeeded);
         self.agreement()?;
         if self.operator.is_some() {
-            self.storage_is_as_reported(&admin.cluster)?;
+            self.storage_is_as_reported(&handle.admin.cluster)?;
         }
         self.sound()?;
         if plan.has(Kind::Recode) {
-            self.lose_an_object(&admin.cluster)?;
+            self.lose_an_object(&handle.admin.cluster)?;
         }
         backups.into_iter().enumerate().try_for_each(|(number, backup)| self.restore_elsewhere(backup, number))
     }
 
     pub fn recover(&mut self) -> Result<(), String> {
         self.until("commands and moves have ended", MOVED_WITHIN, |run| {
-            run.adversary.is_idle() && run.operator.as_ref().is_none_or(Operator::is_done)
+            run.adversary.is_idle() && run.journal.has_ended(OPERATOR)
         })?;
         self.until("every replica is ready, and no split is under way", MOVED_WITHIN, |run| {
             run.cluster.is_ready() && run.cluster.split_step().is_none()
@@ -364,14 +355,17 @@ impl Simulation {
     }
 
     /// Completes the figures with the counters of the cluster and the checkers.
-    fn add_up(&mut self) {
-        let coding = SimCodingStats { paths: self.custody.history.paths, ..self.custody.uploads.stats() };
-        let figures = &mut self.figures;
-        figures.simulated_ms += self.cluster.now_ms();
-        figures.faults += self.adversary.installed;
-        figures.power_cuts = self.cluster.power_cuts;
-        figures.purged = self.durable.purged.len() as u64;
-        figures.shards = self.custody.groups.len().saturating_sub(1) as u64;
-        figures.coding = self.cluster.erasure.then_some(coding);
+    fn add_up(&self) {
+        let Custody { groups, uploads, history, .. } = &self.custody;
+        self.journal.count(SIMULATED_MS, self.cluster.now_ms());
+        self.journal.count("logs purged", self.durable.purged.len() as u64);
+        self.journal.count("shards", groups.len().saturating_sub(1) as u64);
+        if self.cluster.erasure {
+            self.journal.count("blobs coded", uploads.coded());
+            self.journal.count("fragments written", uploads.fragments);
+            self.journal.count("stored as fragments in the PUT", history.paths.in_put);
+            self.journal.count("fallbacks", history.paths.fallbacks);
+            self.journal.count("coded in the background", history.paths.background);
+        }
     }
 }

@@ -4,10 +4,10 @@
 use holdfast_wire::id::GroupId;
 
 use super::{SCAN_WITHIN, Simulation, WHOLE_WITHIN};
-use crate::client::raw::Wire;
 use crate::rng::Rng;
 use crate::sim::cluster::name;
-use crate::sim::meetings::Meetings;
+use crate::sim::handle::Handle;
+use crate::sim::journal::{FAULTS, SIMULATED_MS};
 use crate::sim::operator::Backup;
 use crate::sim::plan::{Kind, Plan, Setting};
 
@@ -27,20 +27,19 @@ impl Simulation {
         let erasure = if backup.restore.erasure.unwrap_or(self.cluster.erasure) { "erasure" } else { "" };
         let words = format!("nodes={nodes} peers={nodes} replicas={replicas} gateways=1 tick-ms=5 spacing=5 {erasure}");
         let words = format!("{words} inline-max={}", plan[Setting::InlineMax]);
-        let mut restored = Self::new(&Plan::draw(&words, "", rng.next_u64() >> 16)?, Meetings::default());
+        let mut restored = Self::new(&Plan::draw(&words, "", rng.next_u64() >> 16)?);
         restored.cluster.leapt_ms = self.cluster.leapt_ms + self.cluster.now_ms();
         restored.cluster.slow_down();
         restored.cluster.restore_from(backup.restore.clone());
         self.note(format!("a backup is restored onto {words}"));
 
-        let checked = restored.check_restore(self, &backup, &mut rng);
-        self.trace.append(&mut restored.trace);
-        self.figures.faults += restored.adversary.installed;
-        self.figures.simulated_ms += restored.cluster.now_ms();
+        let checked = restored.check_restore(self, backup, &mut rng);
+        self.journal.absorb(&restored.journal, "restored");
+        self.journal.count(SIMULATED_MS, restored.cluster.now_ms());
         checked.map_err(|violation| format!("{violation}, after the restore of a backup"))
     }
 
-    fn check_restore(&mut self, origin: &Self, backup: &Backup, rng: &mut Rng) -> Result<(), String> {
+    fn check_restore(&mut self, origin: &Self, backup: Backup, rng: &mut Rng) -> Result<(), String> {
         let nodes = self.cluster.machines.len();
         self.disturb_restore(if nodes > 1 { FAULTS_MAX } else { 0 }, rng)?;
         self.until("the restored cluster is ready", WHOLE_WITHIN, |run| run.cluster.is_ready())?;
@@ -56,14 +55,14 @@ impl Simulation {
             self.cluster.stop(rng.below(nodes as u64) as usize);
         }
 
-        let connect = self.cluster.connect();
-        let (archive, archived) = (origin.archive.clone(), backup.archived);
-        let (wire, gateway) = (Wire(self.cluster.client_net()), self.cluster.gateways().remove(0));
-        let compared =
-            origin.objects.clone().map(|objects| objects.check_restored(wire, gateway, backup.span_ms.clone()));
+        let connect = Handle::connect(&self.cluster);
+        let archive = origin.archive.clone();
+        let ledger = origin.ledger.clone();
         self.on_clients("the restored objects are read", async move {
-            archive.read_first(archived, &connect.await.0).await?;
-            futures::future::OptionFuture::from(compared).await.unwrap_or(Ok(()))
+            let handle = connect.await;
+            archive.read_first(backup.archived, &handle).await?;
+            let Some(ledger) = ledger else { return Ok(()) };
+            ledger.check_restored(&handle, backup.span_ms).await
         })?;
         self.sound()
     }
@@ -103,7 +102,7 @@ impl Simulation {
                     "loses its power"
                 }
             };
-            self.adversary.installed += 1;
+            self.journal.count(FAULTS, 1);
             self.note(format!("{} has restored {files} files, and {fault}", name(at)));
 
             self.restore_for(rng.below(PAUSE_MAX_MS))?;

@@ -1,57 +1,51 @@
-//! What the clients, the relays and the operator share: their access to both sites, and the log of the run.
+//! What the clients, the relays and the operator share: their access to both sites, and the state of the pair.
 
-use std::fmt::Display;
+use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast::Admin;
-use holdfast_cluster::router::Router;
-use holdfast_gateway::auth::directory::KEYS;
+use holdfast::remote::{self, RemoteSpec};
 use holdfast_gateway::s3::{S3Config, S3Service};
 use holdfast_gateway_store::remote::RemoteRegistry;
 use holdfast_gateway_sync::replication::Replicator;
 use holdfast_gateway_sync::site::SiteReplicator;
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::encryption::secrets::Seal;
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::replication::{ListedRecord, ReplicationLink};
-use holdfast_wire::seam::Seams;
 use parking_lot::Mutex;
-use tokio::sync::{RwLock, oneshot};
+use tokio::sync::RwLock;
+use tokio::task::JoinSet;
 use tokio::time::sleep;
 
+use super::SCRIPT;
 use super::model::BucketModel;
 use super::plan::{SimSide, SitesPlan};
-use crate::client::raw::{Raw, Wire};
-use crate::client::sign::Keys;
-use crate::sim::cluster::{Cluster, SECRET, Volume, admin_with_remotes, keys};
+use super::relay::SiteRelay;
+use super::whole::WholeSiteOperator;
+use crate::client::raw::Raw;
+use crate::rng::Rng;
+use crate::sim::cluster::{SECRET, Volume, keys};
+use crate::sim::coding;
 use crate::sim::gateway::remote_shared;
+use crate::sim::handle::{Handle, bucket_name, text};
+use crate::sim::journal::{ACKNOWLEDGED, Journal, Stage};
 use crate::sim::net::SimNet;
-use crate::sim::run::Simulation;
-use crate::sim::stats::SitesStats;
+use crate::sim::plan::Kind;
 
 /// Longer than a gateway's deadline.
-const CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
+pub const CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_DELAY: Duration = Duration::from_millis(300);
 /// A run writes far fewer versions, so that one page shows every key at one moment.
 pub const RECORDS_MAX: u32 = 1000;
 
-/// The phases of a run, in order.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum SitesPhase {
-    #[default]
-    Preparing,
-    Faults,
-    /// The rest of the script runs without faults.
-    Calm,
-    Finished,
-}
-
-type SitesAction = Box<dyn FnOnce(&mut Simulation) + Send>;
+// The figures of a run.
+pub const PLANNED: &str = "planned switches";
+pub const FORCED: &str = "forced promotions";
+/// Acknowledged versions that a forced promotion has left behind.
+pub const NAMED: &str = "named versions";
 
 #[derive(Default)]
 pub struct SitesLog {
-    pub phase: SitesPhase,
     pub model: BucketModel,
     /// The site to which clients write.
     pub primary: SimSide,
@@ -61,130 +55,145 @@ pub struct SitesLog {
     pub severed: bool,
     /// The key that was written last.
     pub recent: usize,
-    /// What the operator waits for, for the message of a timeout.
-    pub waiting: String,
-    /// Lines for the trace.
-    pub events: Vec<String>,
-    /// What is done to the sites before the next tick.
-    pub actions: Vec<(SimSide, SitesAction)>,
-    pub violation: Option<String>,
-    pub operations: u64,
-    pub acknowledged: u64,
-    pub stats: SitesStats,
 }
 
 impl SitesLog {
-    pub fn advance(&mut self, phase: SitesPhase) {
-        self.phase = self.phase.max(phase);
-    }
-
     /// From now on, a write that `side` acknowledges violates *one writer*.
     pub fn close(&mut self, side: SimSide) {
         self.closed_since[side as usize] = Some(self.model.now());
     }
 
-    pub fn open(&mut self, side: SimSide) {
-        self.closed_since[side as usize] = None;
+    /// Records that `side` has every write that was ever acknowledged.
+    pub fn caught_up(&mut self, side: SimSide, invariant: &'static str) {
+        let now = self.model.now();
+        self.model.arrived(side, now, u64::MAX, invariant);
     }
 }
 
-/// The operator's connection to one cluster.
+/// A connection to one cluster, with the logic of the commands for replication.
 pub struct SiteHandle {
-    pub router: Router,
-    pub admin: Admin,
+    handle: Handle,
     pub replicator: Replicator,
     pub whole: SiteReplicator,
-    pub seams: Seams,
-    pub gateways: Vec<String>,
-    /// Whether the site uses erasure coding.
-    pub erasure: bool,
 }
 
 impl SiteHandle {
-    pub fn connect(cluster: &Cluster) -> impl Future<Output = Self> + Send + use<> {
-        let (connect, gateways, erasure) = (cluster.connect(), cluster.gateways(), cluster.erasure);
-        async move {
-            let (router, cluster, seams) = connect.await;
-            let secret = ClusterSecret::new(SECRET);
-            let remotes = RemoteRegistry::new(Arc::new(router.clone()), &secret, remote_shared(&seams));
-            let service = S3Service::new(router.clone(), seams.random.clone(), S3Config::new(keys().access));
-            let replicator = service.with_remotes(Arc::new(remotes), &seams).replicator().expect("it has remotes");
-            let whole = SiteReplicator::new(replicator.clone(), Seal::new(&secret, KEYS), keys().access);
-            Self {
-                router,
-                admin: admin_with_remotes(cluster, seams.clone()),
-                replicator,
-                whole,
-                seams,
-                gateways,
-                erasure,
-            }
-        }
+    fn new(handle: Handle) -> Arc<Self> {
+        let Handle { router, admin, .. } = &handle;
+        let seams = &admin.seams;
+        let remotes = RemoteRegistry::new(Arc::new(router.clone()), &ClusterSecret::new(SECRET), remote_shared(seams));
+        let service = S3Service::new(router.clone(), seams.random.clone(), S3Config::new(keys().access));
+        let replicator = service.with_remotes(Arc::new(remotes), seams).replicator().expect("it has remotes");
+        let whole = SiteReplicator::new(replicator.clone(), admin.seal.clone(), keys().access);
+        Arc::new(Self { handle, replicator, whole })
+    }
+
+    /// Reads a bucket from the root group.
+    pub async fn bucket(&self, name: &str) -> Result<Arc<Bucket>, String> {
+        self.router.bucket_now(&bucket_name(name)).await.map_err(text)
     }
 
     /// All versions of a bucket, ordered by key and then newest first.
-    pub async fn records(&self, bucket: &Bucket) -> Result<Vec<ListedRecord>, String> {
-        let page = self.router.records(bucket, None, RECORDS_MAX).await.map_err(text)?;
+    pub async fn records(&self, name: &str) -> Result<Vec<ListedRecord>, String> {
+        let page = self.router.records(&*self.bucket(name).await?, None, RECORDS_MAX).await.map_err(text)?;
         if page.more { Err(format!("the bucket has more than {RECORDS_MAX} versions")) } else { Ok(page.records) }
+    }
+
+    /// Succeeds if a bucket has sent everything.
+    pub async fn has_sent(&self, bucket: &Bucket) -> Result<(), String> {
+        let link = ReplicationLink::of(bucket);
+        let backlog = self.router.replication_backlog(bucket).await;
+        if link.as_ref().is_none_or(|link| !link.complete) || backlog.as_ref().is_none_or(|rest| !rest.is_empty()) {
+            return Err(format!("{} has the link {link:?}, and the backlog {backlog:?}", bucket.name));
+        }
+        Ok(())
+    }
+}
+
+impl Deref for SiteHandle {
+    type Target = Handle;
+
+    fn deref(&self) -> &Handle {
+        &self.handle
     }
 }
 
 pub struct SitesContext {
     pub plan: SitesPlan,
     pub nets: [SimNet; 2],
-    pub log: Arc<Mutex<SitesLog>>,
+    /// That of the first site.
+    pub journal: Journal,
+    pub log: Mutex<SitesLog>,
     /// Writers share it during each write, so the operator can pause them.
     pub writing: RwLock<()>,
     handles: Mutex<[Arc<SiteHandle>; 2]>,
+    /// The operator's choices.
+    rng: Mutex<Rng>,
 }
 
 impl SitesContext {
-    pub fn new(plan: SitesPlan, nets: [SimNet; 2], handles: [SiteHandle; 2], log: Arc<Mutex<SitesLog>>) -> Arc<Self> {
-        Arc::new(Self { plan, nets, log, writing: RwLock::new(()), handles: Mutex::new(handles.map(Arc::new)) })
+    pub fn new(nets: [SimNet; 2], handles: [Handle; 2]) -> Arc<Self> {
+        let Handle { plan, journal, .. } = &handles[0];
+        Arc::new(Self {
+            plan: SitesPlan::draw(plan),
+            nets,
+            journal: journal.clone(),
+            log: Mutex::default(),
+            writing: RwLock::new(()),
+            rng: Mutex::new(plan.rng("sites operator")),
+            handles: Mutex::new(handles.map(SiteHandle::new)),
+        })
+    }
+
+    /// Runs the relays, the clients and the script.
+    pub async fn run(self: Arc<Self>) -> Result<(), String> {
+        let mut tasks = JoinSet::new();
+        for side in SimSide::BOTH {
+            tasks.spawn(SiteRelay::serve(self.clone(), side));
+            let site = self.site(side);
+            if site.plan.has(Kind::Erasure) {
+                coding::turn_on(site.admin.cluster.clone(), Duration::ZERO).await;
+            }
+        }
+        match self.plan.is_whole {
+            true => WholeSiteOperator::new(self).run(&mut tasks).await,
+            false => self.operate(&mut tasks).await,
+        }
     }
 
     pub fn site(&self, side: SimSide) -> Arc<SiteHandle> {
         self.handles.lock()[side as usize].clone()
     }
 
+    /// Gives a site its credentials for the other one.
+    pub async fn add_remote(&self, side: SimSide, spec: RemoteSpec) {
+        let site = self.site(side);
+        let add = || async { remote::set(&site.admin, side.other().remote(), &spec, false).await.map_err(text) };
+        self.until(&format!("add the remote at {side:?}"), add).await;
+    }
+
     /// Replaces a site's cluster by a single node on `volume`, and connects to it.
     pub async fn replace(&self, side: SimSide, volume: Volume) {
-        let replaced = self.with_site(side, move |site| {
-            site.cluster.replace_with(volume);
-            site.forget_history();
-            SiteHandle::connect(&site.cluster)
+        let site = self.site(side);
+        let replaced = site.with_run(move |run| {
+            run.cluster.replace_with(volume);
+            run.forget_history();
+            Handle::connect(&run.cluster)
         });
-        let connect = replaced.await;
-        let handle = Arc::new(connect.await);
+        let handle = SiteHandle::new(replaced.await.await);
         self.handles.lock()[side as usize] = handle;
+        self.journal.count("recoveries", 1);
     }
 
-    /// An S3 client. Clients take turns among the gateways.
+    /// An S3 client with the root user's keys.
     pub fn client(&self, side: SimSide, number: usize) -> Raw {
-        self.client_with(side, number, keys())
+        self.site(side).client(number, keys(), CLIENT_TIMEOUT)
     }
 
-    pub fn client_with(&self, side: SimSide, number: usize, keys: Keys) -> Raw {
-        let (site, net) = (self.site(side), Wire(self.nets[side as usize].host("c1")));
-        Raw::over(net, &site.gateways[number % site.gateways.len()], keys, CLIENT_TIMEOUT)
-    }
-
-    /// Reads a site's bucket from its root group.
     pub async fn bucket(&self, side: SimSide) -> Result<(Arc<Bucket>, ReplicationLink), String> {
-        let bucket = self.site(side).router.bucket_now(&side.bucket_name()).await.map_err(text)?;
+        let bucket = self.site(side).bucket(side.bucket()).await?;
         let link = ReplicationLink::of(&bucket).ok_or("the bucket is not replicated")?;
         Ok((bucket, link))
-    }
-
-    /// Has `action` run before the next tick.
-    pub async fn with_site<T: Send + 'static>(
-        &self,
-        side: SimSide,
-        action: impl FnOnce(&mut Simulation) -> T + Send + 'static,
-    ) -> T {
-        let (done, result) = oneshot::channel();
-        self.log.lock().actions.push((side, Box::new(move |site| drop(done.send(action(site))))));
-        result.await.expect("the simulation runs every action")
     }
 
     pub fn with_log<T>(&self, action: impl FnOnce(&mut SitesLog) -> T) -> T {
@@ -193,25 +202,17 @@ impl SitesContext {
 
     /// Repeats a step of the operator until it succeeds. The run's deadline catches one that never does.
     pub async fn until<T, F: Future<Output = Result<T, String>>>(&self, what: &str, attempt: impl Fn() -> F) -> T {
-        let value = self.until_quietly(what, attempt).await;
-        self.note(format!("operator: {what}: done"));
-        value
-    }
-
-    /// Like [`until`](Self::until), but only failures are traced.
-    pub async fn until_quietly<T, F: Future<Output = Result<T, String>>>(
-        &self,
-        what: &str,
-        attempt: impl Fn() -> F,
-    ) -> T {
-        self.with_log(|log| log.waiting = what.to_owned());
+        self.journal.wait(SCRIPT, what);
         loop {
-            let waiting = match attempt().await {
-                Ok(value) => return value,
-                Err(error) => format!("{what}: {error}"),
-            };
-            if self.with_log(|log| std::mem::replace(&mut log.waiting, waiting.clone())) != waiting {
-                self.note(format!("operator: {waiting}"));
+            match attempt().await {
+                Ok(value) => {
+                    self.journal.note(format!("operator: {what}: done"));
+                    return value;
+                }
+                Err(error) if self.journal.wait(SCRIPT, format!("{what}: {error}")) => {
+                    self.journal.note(format!("operator: {what}: {error}"));
+                }
+                Err(_) => {}
             }
             sleep(RETRY_DELAY).await;
         }
@@ -219,35 +220,38 @@ impl SitesContext {
 
     /// Waits between two steps of a client. Without faults there is less to find, so clients save CPU time then.
     pub async fn think(&self, ms: u64) {
-        let factor = if self.phase() > SitesPhase::Faults { 3 } else { 1 };
+        let factor = if self.journal.stage() > Stage::Faults { 3 } else { 1 };
         sleep(Duration::from_millis(ms * factor)).await;
     }
 
-    /// Unix milliseconds. This is the true time.
-    pub fn now_ms(&self) -> u64 {
-        self.site(SimSide::East).seams.clock.unix_millis()
+    /// Lets the clients work for a time between these numbers of milliseconds.
+    pub async fn rest(&self, min_ms: u64, max_ms: u64) {
+        sleep(Duration::from_millis(min_ms + self.draw(max_ms - min_ms))).await;
     }
 
-    pub fn phase(&self) -> SitesPhase {
-        self.log.lock().phase
+    pub fn draw(&self, bound: u64) -> u64 {
+        self.rng.lock().below(bound)
+    }
+
+    pub fn percent(&self, percent: u64) -> bool {
+        self.draw(100) < percent
+    }
+
+    pub fn rng(&self, salt: &str) -> Rng {
+        self.site(SimSide::East).plan.rng(salt)
+    }
+
+    /// The true time, in Unix milliseconds.
+    pub fn now_ms(&self) -> u64 {
+        self.site(SimSide::East).now_ms()
     }
 
     pub fn primary(&self) -> SimSide {
         self.log.lock().primary
     }
 
-    pub fn note(&self, event: String) {
-        self.log.lock().events.push(event);
+    pub fn count_acknowledged(&self) {
+        self.journal.count(ACKNOWLEDGED, 1);
+        self.journal.record(Kind::Sites);
     }
-
-    /// Ends the run if `result` is a violation.
-    pub fn report(&self, result: Result<(), String>) {
-        if let Err(violation) = result {
-            self.log.lock().violation.get_or_insert(violation);
-        }
-    }
-}
-
-pub fn text(error: impl Display) -> String {
-    error.to_string()
 }

@@ -3,39 +3,42 @@
 use std::time::Duration;
 
 use holdfast_gateway_sync::replication::control::{DemotionOutcome, DivergenceKind, DivergentVersion, OnDivergence};
-use holdfast_wire::id::BucketName;
 use holdfast_wire::replication::{ListedRecord, SiteRole};
 use tokio::time::{Instant, sleep};
 
-use super::context::{SitesPhase, text};
+use super::context::{FORCED, NAMED, SitesContext};
 use super::model::ModelVersion;
-use super::operator::SitesOperator;
 use super::plan::SimSide;
-use super::writer::{SimOutcome, put};
+use super::writer::{outcome_of, put, version_of};
+use crate::sim::handle::{bucket_name, text};
+use crate::sim::journal::Stage;
+use crate::sim::retry::SimOutcome;
 
 /// A superseded primary must refuse writes after this long without faults. The sites announce themselves every 10 s,
 /// and a circuit breaker stays open for up to 30 s.
 const FENCED_WITHIN: Duration = Duration::from_secs(75);
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
+/// The prefix of the keys that only show whether a site takes writes.
+pub(super) const PROBE: &str = "probe-";
 /// The bucket for `demote --keep-in`.
 const KEPT: &str = "left-behind";
 
-impl SitesOperator {
+impl SitesContext {
     pub(super) async fn force(&self) -> Result<(), String> {
-        let context = &self.context;
-        let (old, new, severed) = (context.primary(), context.primary().other(), self.percent(75));
-        context.with_log(|log| log.severed = severed);
+        let (old, new, severed) = (self.primary(), self.primary().other(), self.percent(75));
+        self.with_log(|log| log.severed = severed);
         self.rest(200, 1500).await;
         // This is the time that `promote` tells the operator.
-        context.until("ask the standby up to when it is complete", || context.check_lag(new)).await;
+        self.until("ask the standby up to when it is complete", || self.check_lag(new)).await;
         self.promote(new, true).await;
         // Clients have not heard of the promotion yet.
         self.rest(0, 1000).await;
         let mut missing = {
-            let _paused = context.writing.write().await;
+            let _paused = self.writing.write().await;
             self.start_over(new).await
         };
-        context.with_log(|log| (log.severed, log.stats.forced) = (false, log.stats.forced + 1));
+        self.with_log(|log| log.severed = false);
+        self.journal.count(FORCED, 1);
         missing.extend(self.write_until_refused(old).await?);
         self.rejoin(old, &missing).await
     }
@@ -43,10 +46,9 @@ impl SitesOperator {
     /// Checks what `primary` has, and turns the clients to it. Writers must be paused. Returns the acknowledged
     /// versions that only the other site has.
     pub(super) async fn start_over(&self, primary: SimSide) -> Vec<(String, ModelVersion)> {
-        let context = &self.context;
-        let records = context.until(&format!("list {primary:?}"), || context.inspect(primary)).await;
-        let now_ms = context.now_ms();
-        context.with_log(|log| {
+        let records = self.until(&format!("list {primary:?}"), || self.inspect(primary)).await;
+        let now_ms = self.now_ms();
+        self.with_log(|log| {
             log.primary = primary;
             log.model.start_over(primary, &records, now_ms)
         })
@@ -55,9 +57,9 @@ impl SitesOperator {
     /// Writes new keys to a superseded primary until it refuses one. Returns those that it has acknowledged.
     async fn write_until_refused(&self, side: SimSide) -> Result<Vec<(String, ModelVersion)>, String> {
         let (mut acknowledged, mut last_fault) = (Vec::new(), Instant::now());
-        while let Some(written) = self.try_write(side).await? {
+        while let Some(written) = self.try_write(side, PROBE).await? {
             acknowledged.push(written);
-            if self.context.phase() == SitesPhase::Faults {
+            if self.journal.stage() == Stage::Faults {
                 last_fault = Instant::now();
             } else if last_fault.elapsed() > FENCED_WITHIN {
                 return Err(format!("one writer: {side:?} is superseded and reaches the primary, but takes writes"));
@@ -68,41 +70,44 @@ impl SitesOperator {
     }
 
     /// Writes keys that the model does not know, until a site acknowledges or refuses one.
-    pub(super) async fn try_write(&self, side: SimSide) -> Result<Option<(String, ModelVersion)>, String> {
-        let context = &self.context;
+    pub(super) async fn try_write(
+        &self,
+        side: SimSide,
+        prefix: &str,
+    ) -> Result<Option<(String, ModelVersion)>, String> {
         let write = || async {
-            let size = context.with_log(|log| log.model.new_size(0));
-            let key = format!("probe-{size}");
-            match SimOutcome::of(context.client(side, 0).call(put(side, &key, size)).await) {
-                Ok(SimOutcome::Acknowledged(id)) => Ok(Ok(Some((key, ModelVersion { id, size, tags: None })))),
+            let size = self.with_log(|log| log.model.new_size(0));
+            let key = format!("{prefix}{size}");
+            match outcome_of(self.client(side, 0).call(put(side, &key, size)).await) {
+                Ok(SimOutcome::Acknowledged(reply)) => {
+                    Ok(Ok(Some((key, ModelVersion { id: version_of(&reply), size, tags: None }))))
+                }
                 Ok(SimOutcome::Refused) => Ok(Ok(None)),
                 Ok(SimOutcome::NotSent | SimOutcome::Unknown) => Err("it is unavailable".to_owned()),
                 Err(violation) => Ok(Err(violation)),
             }
         };
-        context.until(&format!("try a write at {side:?}"), write).await
+        self.until(&format!("try a write at {side:?}"), write).await
     }
 
     /// Makes a site the standby, and checks that it names, and on request keeps, the `missing` versions.
     pub(super) async fn rejoin(&self, side: SimSide, missing: &[(String, ModelVersion)]) -> Result<(), String> {
-        let context = &self.context;
-        let named = context.until(&format!("compare {side:?}"), || self.demote(side, OnDivergence::Report)).await;
+        let named = self.until(&format!("compare {side:?}"), || self.demote(side, OnDivergence::Report)).await;
         let named = named.into_iter().filter(|version| version.kind == DivergenceKind::OnlyHere);
         let named: Vec<ListedRecord> = named.map(|version| version.record).collect();
         if let Some(lost) = missing.iter().find(|(key, version)| !contains(&named, key, version)) {
             return Err(format!("losses are named: only {side:?} has {lost:?}, but demote names {named:?}"));
         }
-        let (kept, keeps) = (KEPT.parse::<BucketName>().expect("a bucket's name"), self.percent(40));
-        let divergence = if keeps { OnDivergence::KeepIn(kept.clone()) } else { OnDivergence::Accept };
-        context.until(&format!("rejoin {side:?}"), || self.demote(side, divergence.clone())).await;
-        context.with_log(|log| log.stats.named += missing.len() as u64);
+        let keeps = self.percent(40);
+        let divergence = if keeps { OnDivergence::KeepIn(bucket_name(KEPT)) } else { OnDivergence::Accept };
+        self.until(&format!("rejoin {side:?}"), || self.demote(side, divergence.clone())).await;
+        self.journal.count(NAMED, missing.len() as u64);
         let objects: Vec<_> = missing.iter().filter(|(_, version)| keeps && !version.is_marker()).collect();
         if objects.is_empty() {
             return Ok(());
         }
-        let site = context.site(side);
-        let list = || async { site.records(&*site.router.bucket_now(&kept).await.map_err(text)?).await };
-        let copies = context.until("list the kept versions", list).await;
+        let site = self.site(side);
+        let copies = self.until("list the kept versions", || site.records(KEPT)).await;
         // A copy has its own version ID.
         match objects.iter().find(|(key, version)| !contains(&copies, key, &ModelVersion { id: None, ..*version })) {
             Some(lost) => Err(format!("losses are named: demote has not kept {lost:?}")),
@@ -112,18 +117,17 @@ impl SitesOperator {
 
     /// Runs `demote` once. It succeeds if versions are named for a decision, or the site follows the other one.
     async fn demote(&self, side: SimSide, divergence: OnDivergence) -> Result<Vec<DivergentVersion>, String> {
-        let context = &self.context;
-        let demotion = context.site(side).replicator.demote(&side.bucket_name(), divergence).await.map_err(text)?;
+        let demotion = self.site(side).replicator.demote(&side.bucket_name(), divergence).await.map_err(text)?;
         if demotion.outcome == DemotionOutcome::Diverged {
             return Ok(demotion.named);
         }
-        let (link, other) = (context.bucket(side).await?.1, context.site(side.other()).router.cluster());
+        let (link, other) = (self.bucket(side).await?.1, self.site(side.other()).router.cluster());
         if link.role != SiteRole::Standby || link.partner.map(|partner| partner.cluster) != other {
             return Err(format!("{:?}, but its link is {link}", demotion.outcome));
         }
         // Only this outcome says that every shard has the new role.
         if demotion.outcome == DemotionOutcome::Rejoined {
-            context.with_log(|log| log.close(side));
+            self.with_log(|log| log.close(side));
         }
         Ok(demotion.named)
     }

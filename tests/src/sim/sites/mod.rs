@@ -1,4 +1,4 @@
-//! [`Kind::Sites`]: a bucket and its standby, in two clusters.
+//! The plans with `sites`: a bucket and its standby, in two clusters.
 //!
 //! ```text
 //! writer ─▶ primary ═▶ relay ═▶ standby        operator ─▶ start, switch, failover, recovery
@@ -8,7 +8,7 @@
 //!
 //! Each site is a whole [`Simulation`] with its own network, faults and checkers. Only the [`relay`]s connect the two.
 //! They run on one host together with the bucket's clients and the [`operator`], so that the [`model`] sees everything
-//! in one order. [`Kind::WholeSite`] pairs the [`whole`] sites instead, with their users and keys.
+//! in one order. `whole-site` pairs the [`whole`] sites instead, with their users and keys.
 
 mod context;
 mod failover;
@@ -23,20 +23,17 @@ mod rollback;
 mod whole;
 mod writer;
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
-
-use self::context::{SiteHandle, SitesContext, SitesLog, SitesPhase};
-use self::operator::SitesOperator;
-use self::plan::{SimSide, SitesPlan};
-use self::whole::WholeSiteOperator;
+use self::context::SitesContext;
+use super::handle::Handle;
 use super::host::Host;
-use super::meetings::Meetings;
-use super::plan::{Kind, Plan, Setting};
+use super::journal::Stage;
+use super::plan::{Plan, Setting};
 use super::run::{FORMED_WITHIN, Simulation};
 
+/// The subject of the operator's script in the journal.
+const SCRIPT: &str = "the script";
 /// After the last fault the script must end within this long, in milliseconds. Each of its acts may wait for a lease to
 /// expire, and for a probe of the other site.
 const FINISHED_WITHIN: u64 = 240_000;
@@ -48,104 +45,64 @@ const WEST: &str =
 pub(super) struct Partner {
     west: Simulation,
     clients: Host,
-    log: Arc<Mutex<SitesLog>>,
-    meetings: Meetings,
 }
 
 impl Partner {
-    pub fn new(east: &Plan, meetings: Meetings) -> Self {
+    pub fn new(east: &Plan) -> Self {
         // The seed also determines the cluster's ID.
         let seed = east.rng("west").next_u64() >> 16;
         let plan = east.with(&format!("{WEST} seed={seed} nodes={}", east[Setting::PartnerNodes]));
-        let west = Simulation::new(&plan.expect("the words are valid"), Meetings::default());
-        Self { west, clients: Host::default(), log: Arc::default(), meetings }
+        Self { west: Simulation::new(&plan.expect("the words are valid")), clients: Host::default() }
     }
 
     /// Pairs the sites, if `east` has a partner, and lets the faults of the second one begin.
     pub fn begin(east: &mut Simulation) -> Result<(), String> {
         let Some(mut partner) = east.partner.take() else { return Ok(()) };
-        partner.west.prepare()?;
+        let handle = partner.west.prepare()?;
         while east.cluster.now_ms() < partner.west.cluster.now_ms() {
             east.tick()?;
         }
 
-        let plan = SitesPlan::draw(&east.cluster.plan);
         let clusters = [&east.cluster, &partner.west.cluster];
-        let [first, second] = clusters.map(SiteHandle::connect);
-        let (nets, log) = (clusters.map(|cluster| cluster.net.clone()), partner.log.clone());
+        let [first, second] = clusters.map(Handle::connect);
+        let nets = clusters.map(|cluster| cluster.net.clone());
+        let script = async move { SitesContext::new(nets, [first.await, second.await]).run().await };
         partner.clients.start(async {});
-        partner.clients.spawn_local(async move {
-            let context = SitesContext::new(plan, nets, [first.await, second.await], log);
-            match context.plan.is_whole {
-                true => WholeSiteOperator::new(context).run().await,
-                false => SitesOperator::new(context).run().await,
-            }
-        });
+        partner.clients.spawn_local(east.journal.track(SCRIPT, script));
 
-        let log = partner.log.clone();
         east.partner = Some(partner);
-        east.until("the sites are prepared", FORMED_WITHIN, |_| log.lock().phase > SitesPhase::Preparing)?;
-        east.partner.iter_mut().for_each(|partner| partner.west.disturb(true));
+        east.until("the sites are prepared", FORMED_WITHIN, |run| run.journal.stage() > Stage::Preparing)?;
+        east.partner.as_mut().expect("it was just there").west.disturb(handle);
         Ok(())
-    }
-
-    /// Whether the script has come to its last step.
-    pub fn wants_calm(&self) -> bool {
-        self.log.lock().phase > SitesPhase::Faults
-    }
-
-    pub fn calm_down(east: &mut Simulation) {
-        if let Some(partner) = &mut east.partner {
-            partner.log.lock().advance(SitesPhase::Calm);
-            partner.west.disturb(false);
-        }
     }
 
     /// Waits for the end of the script, and then runs the final checks of the second site.
     pub fn finish(east: &mut Simulation) -> Result<(), String> {
-        let Some(log) = east.partner.as_ref().map(|partner| partner.log.clone()) else { return Ok(()) };
-        east.until("the script has ended", FINISHED_WITHIN, |_| log.lock().phase == SitesPhase::Finished)?;
+        east.await_end(SCRIPT, FINISHED_WITHIN)?;
+        let Some(Self { mut west, .. }) = east.partner.take().map(|partner| *partner) else { return Ok(()) };
+        west.journal.advance(Stage::Calm);
 
-        let mut west = east.partner.take().expect("it was just there").west;
         let checked = west.recover().and_then(|()| west.agreement()).and_then(|()| west.sound());
-        east.trace.extend(west.trace.drain(..).map(|line| format!("{line} (West)")));
-
-        let log = log.lock();
-        east.figures.faults += west.adversary.installed;
-        east.figures.operations += log.operations;
-        east.figures.acknowledged += log.acknowledged;
-        east.figures.sites = Some(log.stats);
+        east.journal.absorb(&west.journal, "West");
         checked.map_err(|violation| format!("{violation} (West)"))
     }
 
     /// Runs one tick of the second site and of the clients' host.
-    pub fn step(&mut self, east: &mut Simulation) -> Result<(), String> {
+    pub fn step(&mut self, east: &Simulation) -> Result<(), String> {
         if let leap_ms @ 1.. = east.cluster.leapt_ms - self.west.cluster.leapt_ms {
             self.west.cluster.leap(leap_ms, true);
             self.clients.suspend(Duration::from_millis(leap_ms));
         }
+        self.west.journal.advance(east.journal.stage());
         let ticked = self.west.tick();
-        east.trace.extend(self.west.trace.drain(..).map(|line| format!("{line} (West)")));
+        east.journal.absorb(&self.west.journal, "West");
         ticked.map_err(|violation| format!("{violation} (West)"))?;
 
-        let acknowledged = self.log.lock().acknowledged;
         self.clients.step(Duration::from_millis(east.cluster.plan[Setting::TickMs]));
-        let mut log = self.log.lock();
-        if log.acknowledged > acknowledged {
-            self.meetings.record(Kind::Sites);
-        }
-        log.events.drain(..).for_each(|event| east.note(event));
-        let (actions, violation) = (std::mem::take(&mut log.actions), log.violation.take());
-        drop(log);
-
-        for (side, action) in actions {
-            action(if side == SimSide::East { east } else { &mut self.west });
-        }
-        violation.map_or(Ok(()), Err)
+        east.journal.verdict()
     }
 
-    pub fn complaints(&self) -> Vec<String> {
-        let west = self.west.complaints().into_iter().map(|complaint| format!("West: {complaint}"));
-        west.chain([self.log.lock().waiting.clone()]).collect()
+    pub fn complaints(&self) -> impl Iterator<Item = String> {
+        self.west.complaints().into_iter().map(|complaint| format!("West: {complaint}"))
     }
 }

@@ -2,24 +2,22 @@
 
 use std::sync::Arc;
 
-use futures::TryStreamExt;
-use holdfast_cluster::router::RequestModes;
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::condition::ReadCondition;
 use holdfast_wire::replication::{Era, ListedRecord, ProgressSelection, SiteRole};
-use holdfast_wire::request::{GetObject, RangeSpec};
 use http::{Method, StatusCode};
 
-use super::context::{SitesContext, text};
+use super::context::SitesContext;
 use super::model::{FOLLOWS, LAG_IS_TRUE, ModelVersion, key_name};
 use super::plan::SimSide;
 use crate::body;
 use crate::client::raw::{Call, Raw};
+use crate::sim::handle::text;
+use crate::sim::journal::OPERATIONS;
 
 impl SitesContext {
     /// Reads keys at the primary and then at the standby, for ever.
     pub async fn keep_reading(self: Arc<Self>) {
-        let (mut clients, mut rng) = (SimSide::BOTH.map(|side| self.client(side, 1)), self.plan.rng(20));
+        let (mut clients, mut rng) = (SimSide::BOTH.map(|side| self.client(side, 1)), self.rng("reader"));
         loop {
             self.think(rng.below(500)).await;
             let (recent, count) = self.with_log(|log| (log.recent, log.model.key_count()));
@@ -31,7 +29,7 @@ impl SitesContext {
     pub async fn read_both(&self, clients: &mut [Raw; 2], key: usize) {
         let primary = self.primary();
         for side in [primary, primary.other()] {
-            self.report(self.read(&mut clients[side as usize], side, key).await);
+            self.journal.report(self.read(&mut clients[side as usize], side, key).await);
         }
     }
 
@@ -50,8 +48,8 @@ impl SitesContext {
             status => return Err(format!("availability: a read of {name} at {side:?} got {status}: {}", reply.text())),
         };
         let completed = seen.filter(|_| reply.header("x-amz-replication-status") == Some("COMPLETED"));
+        self.journal.count(OPERATIONS, 1);
         self.with_log(|log| {
-            log.operations += 1;
             if let Some(version) = &completed {
                 log.model.completed(side.other(), began, key, version);
             }
@@ -72,7 +70,7 @@ impl SitesContext {
         let (site, began) = (self.site(side), self.with_log(|log| log.model.now()));
         let (bucket, link) = self.bucket(side).await?;
         if link.role.takes_writes() {
-            self.report(self.with_log(|log| log.model.check_writer(side, Era::of(&bucket))));
+            self.journal.report(self.with_log(|log| log.model.check_writer(side, Era::of(&bucket))));
         }
         let progress = site.router.replications(ProgressSelection::Of(bucket.id)).await.map_err(text)?.pop();
         let asked_ms = self.now_ms();
@@ -91,8 +89,8 @@ impl SitesContext {
     /// Lists and checks all versions of a site. An error says why the site could not be listed.
     pub async fn inspect(&self, side: SimSide) -> Result<Vec<ListedRecord>, String> {
         let (site, began) = (self.site(side), self.with_log(|log| log.model.now()));
-        let records = site.records(&self.bucket(side).await?.0).await?;
-        self.report(self.with_log(|log| log.model.check_listing(side, began, &records)));
+        let records = site.records(side.bucket()).await?;
+        self.journal.report(self.with_log(|log| log.model.check_listing(side, began, &records)));
         Ok(records)
     }
 
@@ -100,10 +98,7 @@ impl SitesContext {
     pub async fn converge(&self, read_data: bool) -> Result<Vec<ListedRecord>, String> {
         let records = self.until("wait for a lag of 0", || self.compare(read_data)).await?;
         let standby = self.primary().other();
-        self.with_log(|log| {
-            let now = log.model.now();
-            log.model.arrived(standby, now, u64::MAX, LAG_IS_TRUE);
-        });
+        self.with_log(|log| log.caught_up(standby, LAG_IS_TRUE));
         self.until("list the standby", || self.inspect(standby)).await;
         Ok(records)
     }
@@ -112,11 +107,8 @@ impl SitesContext {
     async fn compare(&self, read_data: bool) -> Result<Result<Vec<ListedRecord>, String>, String> {
         let (primary, standby) = (self.primary(), self.primary().other());
         let ours = self.inspect(primary).await?;
-        let (bucket, link) = self.bucket(primary).await?;
-        let backlog = self.site(primary).router.replication_backlog(&bucket).await;
-        if !link.complete || backlog.as_ref().is_none_or(|backlog| !backlog.is_empty()) {
-            return Err(format!("the link is {link}, and the backlog {backlog:?}"));
-        }
+        let (bucket, _) = self.bucket(primary).await?;
+        self.site(primary).has_sent(&bucket).await?;
         let theirs = self.inspect(standby).await?;
         if read_data && theirs == ours {
             let copy = self.bucket(standby).await?.0;
@@ -135,19 +127,10 @@ impl SitesContext {
 
     /// Reads and checks the bytes of a version. An error says why they could not be read.
     async fn check_data(&self, side: SimSide, bucket: &Bucket, record: &ListedRecord) -> Result<(), String> {
-        let get = GetObject {
-            bucket: bucket.id,
-            key: record.key.clone(),
-            head: false,
-            range: RangeSpec::All,
-            condition: ReadCondition::default(),
-            version: Some(record.summary.version()),
-            seq: None,
-        };
-        let got = self.site(side).router.get(bucket, RequestModes::default(), get).await.map_err(text)?;
-        let (size, chunks) = (got.object.summary.size, got.body.try_collect::<Vec<_>>().await.map_err(text)?);
-        if chunks.concat() != body::make(size, size as usize) {
-            self.report(Err(format!("{FOLLOWS}: {side:?} has wrong bytes for {record:?}")));
+        let ListedRecord { key, summary, .. } = record;
+        let bytes = self.site(side).read(bucket, key.as_str(), Some(summary.version())).await.map_err(text)?;
+        if bytes != body::make(summary.size, summary.size as usize) {
+            self.journal.report(Err(format!("{FOLLOWS}: {side:?} has wrong bytes for {record:?}")));
         }
         Ok(())
     }

@@ -3,7 +3,7 @@
 use holdfast_wire::configuration::Versioning;
 use holdfast_wire::id::BucketName;
 
-use crate::rng::Rng;
+use crate::sim::handle::bucket_name;
 use crate::sim::plan::{Kind, Plan, Setting};
 
 /// One of the two sites. East is the first primary.
@@ -31,7 +31,7 @@ impl SimSide {
     }
 
     pub fn bucket_name(self) -> BucketName {
-        self.bucket().parse().expect("a bucket's name")
+        bucket_name(self.bucket())
     }
 }
 
@@ -63,7 +63,6 @@ pub struct SitesPlan {
     pub acts: Vec<SitesAct>,
     /// Whether the whole sites are paired, and not two buckets.
     pub is_whole: bool,
-    seed: u64,
 }
 
 impl SitesPlan {
@@ -88,11 +87,6 @@ impl SitesPlan {
             &[(Lifecycle, 40), (Verify, 30), (Switch, 100), (Lifecycle, 40), (Verify, 30), (Switch, 70)]
         };
         let acts = script.iter().filter(|(_, percent)| rng.percent(*percent)).map(|(act, _)| *act).collect();
-        Self { versioning, acts, is_whole: plan.has(Kind::WholeSite), seed: plan.seed }
-    }
-
-    /// A generator that is independent of those with another `salt`.
-    pub fn rng(&self, salt: u64) -> Rng {
-        Rng::new(Rng::new(self.seed ^ 0x7369_7465_7300_0000 ^ (salt << 24)).next_u64())
+        Self { versioning, acts, is_whole: plan.has(Kind::WholeSite) }
     }
 }

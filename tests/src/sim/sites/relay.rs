@@ -8,17 +8,17 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full};
-use hyper::body::Incoming;
-use hyper::service::service_fn;
-use hyper::{client, server};
+use hyper::client;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::context::{SitesContext, SitesPhase};
+use super::context::SitesContext;
 use super::plan::SimSide;
 use crate::rng::Rng;
+use crate::sim::journal::Stage;
+use crate::sim::server::{Answer, serve};
 
 /// The relay's host, in the network of either site.
 const RELAY: &str = "relay";
@@ -52,27 +52,16 @@ pub struct SiteRelay {
 }
 
 impl SiteRelay {
-    pub fn new(context: Arc<SitesContext>, to: SimSide) -> Arc<Self> {
-        let rng = Mutex::new(context.plan.rng(30 + to as u64));
-        Arc::new(Self { context, to, rng, stalled_until: Mutex::new(Instant::now()), late: Mutex::default() })
+    pub async fn serve(context: Arc<SitesContext>, to: SimSide) {
+        let net = context.nets[to.other() as usize].host(RELAY);
+        let rng = Mutex::new(context.rng(&format!("relay to {to:?}")));
+        let relay = Self { context, to, rng, stalled_until: Mutex::new(Instant::now()), late: Mutex::default() };
+        serve(net, RELAY_ADDRESS, Arc::new(relay), Self::respond).await;
     }
 
-    pub async fn serve(self: Arc<Self>) {
-        let net = self.context.nets[self.to.other() as usize].host(RELAY);
-        let listener = net.listen(RELAY_ADDRESS).await.expect("the simulated port is free");
-        let mut connections = JoinSet::new();
-        while let Ok((stream, _)) = listener.accept().await {
-            while connections.try_join_next().is_some() {}
-            let relay = self.clone();
-            let service = service_fn(move |request| relay.clone().respond(request));
-            connections.spawn(server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service));
-        }
-    }
-
-    async fn respond(self: Arc<Self>, request: Request<Incoming>) -> io::Result<Response<Full<Bytes>>> {
-        let (head, body) = request.into_parts();
-        let body = body.collect().await.map_err(io::Error::other)?.to_bytes();
-        let (request, fate) = (Request::from_parts(head, Full::new(body)), self.draw_fate());
+    async fn respond(self: Arc<Self>, request: Request<Bytes>) -> Answer {
+        let request = request.map(Full::new);
+        let fate = self.draw_fate();
         let delay = Duration::from_millis(100 + self.draw(2500));
         match fate {
             RequestFate::Delayed => sleep(delay).await,
@@ -88,7 +77,7 @@ impl SiteRelay {
         self.wait_out_stall().await;
         let response = self.forward(request).await?;
         // The sender's next step waits for this response, so the site can be seen between two steps.
-        if self.draw(100) < 25 && self.context.phase() == SitesPhase::Faults {
+        if self.draw(100) < 25 && self.context.journal.stage() == Stage::Faults {
             self.inspect().await;
         }
         self.wait_out_stall().await;
@@ -96,11 +85,11 @@ impl SiteRelay {
     }
 
     fn draw_fate(&self) -> RequestFate {
-        let (severed, phase) = self.context.with_log(|log| (log.severed, log.phase));
+        let severed = self.context.with_log(|log| log.severed);
         let fate = match self.draw(100) {
             0..50 if severed => RequestFate::Late,
             _ if severed => RequestFate::Lost,
-            _ if phase != SitesPhase::Faults => RequestFate::Passes,
+            _ if self.context.journal.stage() != Stage::Faults => RequestFate::Passes,
             0..6 => RequestFate::Delayed,
             6 => RequestFate::Stalls,
             7..17 => RequestFate::Repeated,
@@ -108,7 +97,7 @@ impl SiteRelay {
             19..21 => RequestFate::Unanswered,
             _ => RequestFate::Passes,
         };
-        self.context.with_log(|log| log.stats.disturbed += u64::from(fate != RequestFate::Passes));
+        self.context.journal.count("disturbed requests", u64::from(fate != RequestFate::Passes));
         fate
     }
 
@@ -122,7 +111,7 @@ impl SiteRelay {
         }
     }
 
-    async fn forward(&self, request: Request<Full<Bytes>>) -> io::Result<Response<Full<Bytes>>> {
+    async fn forward(&self, request: Request<Full<Bytes>>) -> Answer {
         let (site, net) = (self.context.site(self.to), self.context.nets[self.to as usize].host(RELAY));
         let stream = net.connect(&site.gateways[self.draw(site.gateways.len() as u64) as usize]).await?;
         let (mut sender, connection) =

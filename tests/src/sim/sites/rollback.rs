@@ -2,9 +2,9 @@
 
 use holdfast_wire::replication::{ListedRecord, SiteRole};
 
-use super::failover::contains;
+use super::context::{FORCED, SitesContext};
+use super::failover::{PROBE, contains};
 use super::model::ModelVersion;
-use super::operator::SitesOperator;
 use super::plan::SimSide;
 
 const STAYS: &str = "newer data stays";
@@ -13,28 +13,26 @@ const LOST_WRITES: usize = 3;
 /// The number of writes after the rollback. They take the log beyond the positions of the lost ones.
 const LATER_WRITES: usize = 25;
 
-impl SitesOperator {
+impl SitesContext {
     pub(super) async fn roll_back(&self) -> Result<(), String> {
-        let context = &self.context;
-        let (old, ahead) = (context.primary(), context.primary().other());
+        let (old, ahead) = (self.primary(), self.primary().other());
         // The model's keys rest, so that both histories agree on them.
-        let paused = context.writing.write().await;
-        context.converge(false).await?;
-        let volume = context.with_site(old, |site| site.cluster.machines[0].copy_volume()).await;
+        let paused = self.writing.write().await;
+        self.converge(false).await?;
+        let volume = self.site(old).with_run(|run| run.cluster.machines[0].copy_volume()).await;
         let lost = self.write_some(old, LOST_WRITES).await?;
         // Without an announcement in between, only the versions themselves show that the standby is ahead.
         if self.percent(40) {
             self.rest(10_000, 12_000).await;
         }
-        context.converge(false).await?;
+        self.converge(false).await?;
         self.start_over(ahead).await;
-        context.replace(old, volume).await;
-        context.with_log(|log| log.stats.recoveries += 1);
+        self.replace(old, volume).await;
         let later = self.write_some(old, LATER_WRITES).await?;
         let stopped = || async {
             self.verify(old).await;
-            let roles = [context.bucket(old).await?.1.role, context.bucket(ahead).await?.1.role];
-            let records = context.inspect(ahead).await?;
+            let roles = [self.bucket(old).await?.1.role, self.bucket(ahead).await?.1.role];
+            let records = self.inspect(ahead).await?;
             match lost.iter().find(|(key, version)| !contains(&records, key, version)) {
                 Some(lost) => {
                     Ok(Err(format!("{STAYS}: {old:?} was rolled back, and has removed {lost:?} at {ahead:?}")))
@@ -43,13 +41,13 @@ impl SitesOperator {
                 None => Err(format!("their roles are {roles:?}")),
             }
         };
-        context.until("wait until both sites are fenced", stopped).await?;
+        self.until("wait until both sites are fenced", stopped).await?;
         let (primary, written) = if self.percent(30) { (old, lost) } else { (ahead, later) };
         self.promote(primary, true).await;
         self.start_over(primary).await;
-        let records: Vec<ListedRecord> = context.until("list the new primary", || context.inspect(primary)).await;
+        let records: Vec<ListedRecord> = self.until("list the new primary", || self.inspect(primary)).await;
         let missing: Vec<_> = written.into_iter().filter(|(key, version)| !contains(&records, key, version)).collect();
-        context.with_log(|log| log.stats.forced += 1);
+        self.journal.count(FORCED, 1);
         drop(paused);
         self.rejoin(primary.other(), &missing).await
     }
@@ -58,7 +56,7 @@ impl SitesOperator {
     async fn write_some(&self, side: SimSide, count: usize) -> Result<Vec<(String, ModelVersion)>, String> {
         let mut written = Vec::new();
         while written.len() < count
-            && let Some(version) = self.try_write(side).await?
+            && let Some(version) = self.try_write(side, PROBE).await?
         {
             written.push(version);
         }

@@ -15,6 +15,9 @@ use crate::client::xml;
 use crate::rng::Rng;
 use crate::sim::coding::BLOCK;
 use crate::sim::gateway::SMALL_INLINE_MAX;
+use crate::sim::journal::OPERATIONS;
+use crate::sim::plan::Kind;
+use crate::sim::retry::SimOutcome;
 
 /// A writer's key whose every new version replaces the previous one, so that it is never empty.
 const ROLLING: usize = 0;
@@ -23,30 +26,13 @@ const SPARE: usize = 3;
 /// A writer's key for the site that must refuse it.
 const STRAY: usize = 4;
 
-/// What became of a write.
-pub enum SimOutcome {
-    /// The version that the response names.
-    Acknowledged(Option<VersionId>),
-    /// The site has responded with 403.
-    Refused,
-    NotSent,
-    Unknown,
+/// A site that takes no writes responds with 403.
+pub fn outcome_of(reply: Result<Reply, NoReply>) -> Result<SimOutcome, String> {
+    SimOutcome::of(reply, Some(StatusCode::FORBIDDEN))
 }
 
-impl SimOutcome {
-    pub fn of(reply: Result<Reply, NoReply>) -> Result<Self, String> {
-        Ok(match reply {
-            Ok(reply) if reply.status.is_success() && !reply.text().contains("<Error>") => {
-                Self::Acknowledged(reply.header("x-amz-version-id").and_then(|id| id.parse().ok()))
-            }
-            Ok(reply) if reply.status == StatusCode::FORBIDDEN => Self::Refused,
-            Ok(reply) if !reply.status.is_success() && reply.status != StatusCode::SERVICE_UNAVAILABLE => {
-                return Err(format!("availability: a write got {}: {}", reply.status, reply.text()));
-            }
-            Err(NoReply::NotSent(_)) => Self::NotSent,
-            Ok(_) | Err(NoReply::Lost(_)) => Self::Unknown,
-        })
-    }
+pub fn version_of(reply: &Reply) -> Option<VersionId> {
+    reply.header("x-amz-version-id")?.parse().ok()
 }
 
 /// A PUT whose body is determined by its size.
@@ -65,9 +51,9 @@ pub struct SitesWriter {
 
 impl SitesWriter {
     pub fn new(context: Arc<SitesContext>, number: usize) -> Self {
-        let (clients, rng) =
-            (SimSide::BOTH.map(|side| context.client(side, number)), context.plan.rng(10 + number as u64));
-        let erasure = SimSide::BOTH.into_iter().any(|side| context.site(side).erasure);
+        let clients = SimSide::BOTH.map(|side| context.client(side, number));
+        let rng = context.rng(&format!("writer {number}"));
+        let erasure = SimSide::BOTH.into_iter().any(|side| context.site(side).plan.has(Kind::Erasure));
         let large = if erasure { 2 * BLOCK as u64 } else { SMALL_INLINE_MAX };
         Self { context, clients, rng, keys: Default::default(), large }
     }
@@ -114,40 +100,41 @@ impl SitesWriter {
             let write = self.choose(&mut log.model, key, slot);
             let call = request(side, key, write, log.model.settled(key).unwrap_or_default());
             log.model.begin(key, write);
-            (log.recent, log.operations) = (key, log.operations + 1);
+            log.recent = key;
+            context.journal.count(OPERATIONS, 1);
             Some((side, key, write, call, log.closed_since[side as usize]))
         });
         let Some((side, key, write, call, closed_since)) = begun else { return false };
         let multipart = matches!(write, ModelWrite::Put { tags: 0, .. }) && self.rng.percent(15);
         let client = &mut self.clients[side as usize];
         let reply = if multipart { upload(client, call).await } else { client.call(call).await };
-        let outcome = SimOutcome::of(reply).unwrap_or_else(|violation| {
-            context.report(Err(format!("{violation}: {write:?} of {} at {side:?}", key_name(key))));
+        let outcome = outcome_of(reply).unwrap_or_else(|violation| {
+            context.journal.report(Err(format!("{violation}: {write:?} of {} at {side:?}", key_name(key))));
             SimOutcome::Unknown
         });
         let (event, now_ms) = (format!("{side:?}: {write:?} of {}", key_name(key)), context.now_ms());
         let made = match outcome {
-            SimOutcome::Acknowledged(made) => {
-                made.filter(|_| matches!(write, ModelWrite::Put { .. } | ModelWrite::Delete))
+            SimOutcome::Acknowledged(reply) => {
+                version_of(&reply).filter(|_| matches!(write, ModelWrite::Put { .. } | ModelWrite::Delete))
             }
             SimOutcome::Refused | SimOutcome::NotSent => {
                 context.with_log(|log| log.model.withdraw(key));
                 return false;
             }
             SimOutcome::Unknown => {
-                context.note(format!("{event} may have failed"));
+                context.journal.note(format!("{event} may have failed"));
                 return false;
             }
         };
         let was_closed = context.with_log(|log| {
             log.model.acknowledge(side, key, made, now_ms);
-            log.acknowledged += 1;
+            context.count_acknowledged();
             closed_since.is_some() && log.closed_since[side as usize] == closed_since
         });
         if was_closed {
-            context.report(Err(format!("one writer: a site that is not the primary has acknowledged {event}")));
+            context.journal.report(Err(format!("one writer: a site that is not the primary has acknowledged {event}")));
         }
-        context.note(event);
+        context.journal.note(event);
         true
     }
 

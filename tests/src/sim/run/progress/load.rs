@@ -9,9 +9,11 @@ use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, interval, sleep};
 
-use crate::client::raw::{Call, Raw, Wire};
+use crate::client::raw::{Call, Raw};
 use crate::rng::Rng;
-use crate::sim::cluster::{Cluster, keys};
+use crate::sim::cluster::keys;
+use crate::sim::handle::Handle;
+use crate::sim::journal::{ACKNOWLEDGED, OPERATIONS};
 use crate::sim::retry;
 
 const BUCKET: &str = "progress";
@@ -61,24 +63,17 @@ struct LoadState {
 /// The clients of one run. Clones share their state.
 #[derive(Clone)]
 pub struct SimLoad {
-    wire: Wire,
-    gateways: Vec<String>,
+    handle: Handle,
     bodies: Bytes,
     state: Arc<Mutex<LoadState>>,
 }
 
 impl SimLoad {
-    pub fn new(cluster: &Cluster) -> Self {
-        Self {
-            wire: Wire(cluster.client_net()),
-            gateways: cluster.gateways(),
-            bodies: Rng::new(cluster.plan.seed).bytes(OFFSETS + BODY_MAX).into(),
-            state: Arc::default(),
-        }
-    }
-
-    pub async fn create_bucket(self) {
-        retry::call(&mut self.client(0, SDK_TIMEOUT), Call::bucket(Method::PUT, BUCKET)).await;
+    pub async fn create_bucket(handle: Handle) -> Self {
+        let bodies = Rng::new(handle.plan.seed).bytes(OFFSETS + BODY_MAX).into();
+        let load = Self { handle, bodies, state: Arc::default() };
+        retry::call(&mut load.client(0, SDK_TIMEOUT), Call::bucket(Method::PUT, BUCKET)).await;
+        load
     }
 
     /// One client that pauses between its requests, and repeats none.
@@ -123,13 +118,12 @@ impl SimLoad {
         std::mem::take(&mut self.state.lock().samples)
     }
 
-    pub fn requests(&self) -> u64 {
-        self.state.lock().requests as u64
-    }
-
-    /// Checks every acknowledged object, and returns their number.
-    pub async fn read_all(self) -> Result<u64, String> {
+    /// Checks every acknowledged object.
+    pub async fn read_all(self) -> Result<(), String> {
         let stored = self.state.lock().stored.clone();
+        self.handle.journal.count(OPERATIONS, self.state.lock().requests as u64);
+        self.handle.journal.count(ACKNOWLEDGED, stored.len() as u64);
+
         let mut client = self.client(0, SDK_TIMEOUT);
         for (number, len) in &stored {
             let outcome = self.attempt(&mut client, LoadRequest::Get(*len), *number, SDK_TIMEOUT).await;
@@ -137,7 +131,7 @@ impl SimLoad {
                 return Err(format!("durable: the read of acknowledged object {number} has ended as {outcome:?}"));
             }
         }
-        Ok(stored.len() as u64)
+        Ok(())
     }
 
     async fn upload_with_retries(self, len: usize, timeout: Duration, phase: u64) {
@@ -188,7 +182,7 @@ impl SimLoad {
     }
 
     fn client(&self, number: usize, timeout: Duration) -> Raw {
-        Raw::over(self.wire.clone(), &self.gateways[number % self.gateways.len()], keys(), timeout)
+        self.handle.client(number, keys(), timeout)
     }
 
     fn phase(&self) -> u64 {

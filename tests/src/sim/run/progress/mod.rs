@@ -13,6 +13,8 @@ use holdfast_wire::id::GroupId;
 use self::load::{LoadOutcome, LoadRequest, LoadSample, SDK_TIMEOUT, SimLoad};
 use super::{Simulation, WHOLE_WITHIN};
 use crate::sim::coding;
+use crate::sim::handle::Handle;
+use crate::sim::journal::FAULTS;
 use crate::sim::plan::Kind;
 
 /// The size of an object that is stored in the log.
@@ -21,8 +23,8 @@ const SMALL: usize = 1 << 10;
 const BLOB: usize = 96 << 10;
 
 impl Simulation {
-    pub(super) fn check_progress(&mut self, script: Kind, admin: &holdfast::Admin) -> Result<(), String> {
-        let load = self.prepare_load(admin)?;
+    pub(super) fn check_progress(&mut self, script: Kind, handle: Handle) -> Result<(), String> {
+        let load = self.prepare_load(handle)?;
         match script {
             Kind::Overload => self.overload(&load)?,
             Kind::SlowSync => self.slow_syncs(&load)?,
@@ -36,8 +38,7 @@ impl Simulation {
         self.cluster.machines.iter_mut().for_each(|machine| machine.down_until_ms = 0);
         self.drain(&load)?;
         self.until("every replica is ready", WHOLE_WITHIN, |run| run.cluster.is_ready())?;
-        self.figures.operations = load.requests();
-        self.figures.acknowledged = self.on_clients("everything is read again", load.read_all())?;
+        self.on_clients("everything is read again", load.read_all())?;
         self.agreement()?;
         self.sound()
     }
@@ -48,16 +49,13 @@ impl Simulation {
     }
 
     /// Creates the bucket, and stores a few objects for the readers.
-    fn prepare_load(&mut self, admin: &holdfast::Admin) -> Result<SimLoad, String> {
-        let load = SimLoad::new(&self.cluster);
-        let creation = load.clone().create_bucket();
-        let coder = self.cluster.erasure.then(|| admin.cluster.clone());
-        self.on_clients("the bucket is created", async move {
-            creation.await;
-            if let Some(admin) = coder {
-                coding::turn_on(admin, Duration::ZERO).await;
+    fn prepare_load(&mut self, handle: Handle) -> Result<SimLoad, String> {
+        let load = self.on_clients("the bucket is created", async move {
+            let load = SimLoad::create_bucket(handle.clone()).await;
+            if handle.plan.has(Kind::Erasure) {
+                coding::turn_on(handle.admin.cluster, Duration::ZERO).await;
             }
-            Ok(())
+            Ok(load)
         })?;
 
         self.start_load(&load, &[LoadRequest::Put(SMALL), LoadRequest::Put(BLOB)]);
@@ -88,7 +86,7 @@ impl Simulation {
 
     fn throttle(&mut self, machines: impl IntoIterator<Item = usize>, speed: DiskSpeed) {
         let event = self.cluster.throttle(machines, speed);
-        self.adversary.installed += 1;
+        self.journal.count(FAULTS, 1);
         self.note(event);
     }
 

@@ -10,6 +10,7 @@ use super::load::{LoadRequest, SimLoad};
 use super::{BLOB, SMALL, check_success, median};
 use crate::rng::Rng;
 use crate::sim::cluster::name;
+use crate::sim::journal::FAULTS;
 use crate::sim::run::Simulation;
 
 const MIXED_LOAD: [LoadRequest; 4] =
@@ -59,7 +60,7 @@ impl Simulation {
             self.cluster.cut_power(leader, true, &mut rng);
         }
         self.cluster.take_down(leader, u64::MAX);
-        self.adversary.installed += 1;
+        self.journal.count(FAULTS, 1);
         self.note(format!("leader {} dies", name(leader)));
 
         let groups = self.cluster.terms();

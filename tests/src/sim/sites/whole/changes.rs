@@ -4,15 +4,9 @@
 use std::time::Duration;
 
 use holdfast_cluster::router::RouteError;
-use holdfast_gateway::auth::directory::KEYS;
 use holdfast_gateway_iam::records;
 use holdfast_wire::configuration::{BucketChange, Document};
-use holdfast_wire::encryption::secrets::Seal;
-use holdfast_wire::handshake::ClusterSecret;
-use holdfast_wire::id::BucketName;
-use holdfast_wire::identity::{AccessKey, Identities, IdentityChange, User};
-use holdfast_wire::placement::Placement;
-use holdfast_wire::request::RootRefusal;
+use holdfast_wire::identity::{Identities, IdentityChange};
 use holdfast_wire::site::SITE_USER;
 use http::Method;
 use tokio::time::sleep;
@@ -21,24 +15,22 @@ use super::model::{ACCESS_FOLLOWS, GuardedObject};
 use super::{BUCKET, WholeSiteOperator};
 use crate::client::raw::Call;
 use crate::client::sign::Keys;
-use crate::sim::cluster::{SECRET, keys};
-use crate::sim::sites::context::text;
+use crate::sim::cluster::keys;
+use crate::sim::handle::{bucket_name, text};
+use crate::sim::journal::OPERATIONS;
+use crate::sim::retry::SimOutcome;
 use crate::sim::sites::plan::SimSide;
-use crate::sim::sites::writer::SimOutcome;
+use crate::sim::sites::writer::outcome_of;
 
 const USERS: [&str; 2] = ["ann", "bob"];
 const BUCKETS: [&str; 2] = ["docs", "logs"];
 /// The policy of every user.
 const READ: &str = r#"{"Statement":{"Effect":"Allow","Action":["s3:GetObject","s3:ListBucket"],"Resource":"*"}}"#;
 
-pub fn bucket_name(name: &str) -> BucketName {
-    name.parse().expect("a bucket's name")
-}
-
 impl WholeSiteOperator {
     pub(super) async fn make_changes(&self, side: SimSide, count: usize) {
         for _ in 0..count {
-            let (what, result) = match self.draw(11) {
+            let (what, result) = match self.context.draw(11) {
                 0..2 => ("grant", self.grant(side).await),
                 2..6 => ("revoke and write", self.revoke_and_write(side).await),
                 6 => ("recreate a user", self.recreate_user(side).await),
@@ -46,10 +38,10 @@ impl WholeSiteOperator {
                 9 => ("delete a bucket", self.delete_bucket(side).await),
                 _ => ("tag the bucket", self.tag(side).await),
             };
-            self.context.note(format!("operator: {what} at {side:?}: {result:?}"));
-            self.context.with_log(|log| log.stats.settings += u64::from(result.is_ok()));
+            self.context.journal.note(format!("operator: {what} at {side:?}: {result:?}"));
+            self.context.journal.count("changes of settings", u64::from(result.is_ok()));
             let _ = self.observe(side).await;
-            sleep(Duration::from_millis(self.draw(500))).await;
+            self.context.rest(0, 500).await;
         }
     }
 
@@ -72,21 +64,13 @@ impl WholeSiteOperator {
         let number = self.model.lock().next_number();
         let key = Keys { access: format!("KEY{number}"), secret: format!("the secret number {number}") };
         self.model.lock().keys.push(key.clone());
-        self.give_key(side, USERS[self.draw(2) as usize], &key).await
+        self.give_key(side, USERS[self.context.draw(2) as usize], &key).await
     }
 
     pub(super) async fn give_key(&self, side: SimSide, user: &str, key: &Keys) -> Result<(), String> {
-        let (site, seal) = (self.context.site(side), Seal::new(&ClusterSecret::new(SECRET), KEYS));
-        let sealed = seal.seal(&*site.seams.random, &records::seal_context(&key.access, false), key.secret.as_bytes());
-        let stored = AccessKey { user: user.to_owned(), sealed, enabled: true, expires_ms: None, created_ms: 0 };
+        let site = self.context.site(side);
         let policy = (user != SITE_USER).then(|| "read".to_owned());
-        let mut changes = vec![
-            IdentityChange::User(
-                user.to_owned(),
-                Some(User { enabled: true, policies: policy.iter().cloned().collect() }),
-            ),
-            IdentityChange::Key(key.access.clone(), Some(stored)),
-        ];
+        let mut changes = site.user_with_key(user, key, policy.clone());
         changes.extend(policy.map(|name| IdentityChange::Policy(name, Some(READ.to_owned()))));
         site.admin.change_identities(|_| Ok(changes.clone())).await.map(drop).map_err(text)
     }
@@ -107,7 +91,7 @@ impl WholeSiteOperator {
     }
 
     async fn recreate_user(&self, side: SimSide) -> Result<(), String> {
-        let (site, user) = (self.context.site(side), USERS[self.draw(2) as usize]);
+        let (site, user) = (self.context.site(side), USERS[self.context.draw(2) as usize]);
         let removal = |now: &Identities| {
             let changes = [records::mark_removed(now, user), vec![IdentityChange::User(user.to_owned(), None)]];
             Ok(if now.users.contains_key(user) { changes.concat() } else { Vec::new() })
@@ -118,7 +102,7 @@ impl WholeSiteOperator {
 
     /// The new bucket has Object Lock unless the old one had it, which no change could have brought about.
     async fn recreate_bucket(&self, side: SimSide) -> Result<(), String> {
-        let (site, name) = (self.context.site(side), BUCKETS[self.draw(2) as usize]);
+        let (site, name) = (self.context.site(side), BUCKETS[self.context.draw(2) as usize]);
         let was_locked = match site.router.bucket_now(&bucket_name(name)).await {
             Ok(bucket) => {
                 site.router.delete_bucket(bucket.name.clone()).await.map_err(text)?;
@@ -131,23 +115,19 @@ impl WholeSiteOperator {
     }
 
     pub(super) async fn delete_bucket(&self, side: SimSide) -> Result<(), String> {
-        let name = bucket_name(BUCKETS[self.draw(2) as usize]);
+        let name = bucket_name(BUCKETS[self.context.draw(2) as usize]);
         self.context.site(side).router.delete_bucket(name).await.map(drop).map_err(text)
     }
 
     pub(super) async fn create_bucket(&self, side: SimSide, name: &str, lock: bool) -> Result<(), String> {
         let (site, number) = (self.context.site(side), self.model.lock().next_number());
         let documents = Vec::from_iter((name != BUCKET).then(|| (Document::Website, format!("document {number}"))));
-        let (name, owner) = (bucket_name(name), keys().access);
-        match site.router.create_bucket(name, owner, Placement::WholeKey, Vec::new(), (lock, documents)).await {
-            Ok(_) | Err(RouteError::Root(RootRefusal::BucketExists(_))) => Ok(()),
-            Err(error) => Err(text(error)),
-        }
+        site.create_bucket(name, &keys().access, (lock, documents)).await.map(drop)
     }
 
     async fn tag(&self, side: SimSide) -> Result<(), String> {
         let tags = BucketChange::Tags(vec![("number".to_owned(), self.model.lock().next_number().to_string())]);
-        self.context.site(side).router.change_bucket(bucket_name(BUCKET), tags).await.map(drop).map_err(text)
+        self.context.site(side).configure(BUCKET, tags).await
     }
 
     pub(super) fn new_object(&self) -> String {
@@ -166,11 +146,11 @@ impl WholeSiteOperator {
 
     /// Succeeds if the write is acknowledged.
     pub(super) async fn change_object(&self, side: SimSide, call: Call) -> Result<(), String> {
-        let outcome = SimOutcome::of(self.context.client(side, 0).call(call).await);
-        self.context.with_log(|log| log.operations += 1);
-        match outcome.inspect_err(|violation| self.context.report(Err(violation.clone())))? {
+        let outcome = outcome_of(self.context.client(side, 0).call(call).await);
+        self.context.journal.count(OPERATIONS, 1);
+        match outcome.inspect_err(|violation| self.context.journal.report(Err(violation.clone())))? {
             SimOutcome::Acknowledged(_) => {
-                self.context.with_log(|log| log.acknowledged += 1);
+                self.context.count_acknowledged();
                 Ok(())
             }
             SimOutcome::Refused => Err("it is refused".to_owned()),

@@ -11,7 +11,9 @@ use tokio::time::sleep;
 use super::WholeSiteOperator;
 use super::model::SharedState;
 use super::observer::CACHE_AGE;
-use crate::sim::sites::context::{SitesPhase, text};
+use crate::sim::handle::text;
+use crate::sim::journal::Stage;
+use crate::sim::sites::context::{FORCED, NAMED, PLANNED};
 use crate::sim::sites::plan::SimSide;
 
 impl WholeSiteOperator {
@@ -26,7 +28,7 @@ impl WholeSiteOperator {
         let (_, filled) = join(demotion, self.churn(old)).await;
         let last = SharedState::of(&context.until("read the old primary", || self.observe(old)).await);
         self.promote(new, false).await;
-        context.with_log(|log| log.stats.planned += 1);
+        context.journal.count(PLANNED, 1);
         let first = SharedState::of(&context.until("read the new primary", || self.observe(new)).await);
         self.check_filled(new, filled).await?;
         let (differing, lost) = (first.differences(&last), self.missing_at(new).await);
@@ -51,7 +53,8 @@ impl WholeSiteOperator {
         // A revocation at the old primary may be lost.
         self.model.lock().guarded.take_if(|object| object.standby == new);
         let key = self.delete_and_grant(new, &doomed).await;
-        context.with_log(|log| (log.severed, log.stats.forced) = (false, log.stats.forced + 1));
+        context.with_log(|log| log.severed = false);
+        context.journal.count(FORCED, 1);
 
         tokio::select! {
             biased;
@@ -83,7 +86,7 @@ impl WholeSiteOperator {
         let context = &self.context;
         self.try_changes_at(side).await?;
         // A gateway that a fault keeps from its root group goes on with its cached identities for a while.
-        if context.phase() > SitesPhase::Faults {
+        if context.journal.stage() > Stage::Faults {
             sleep(CACHE_AGE).await;
             self.check_keys(side, |_| false).await?;
         }
@@ -95,7 +98,7 @@ impl WholeSiteOperator {
         if let Some(unnamed) = ours.differences(&theirs).iter().chain(&lost).find(|name| !named.contains(*name)) {
             return Err(format!("losses are named: the sites differ in {unnamed}, but demote names {named:?}"));
         }
-        context.with_log(|log| log.stats.named += lost.len() as u64);
+        context.journal.count(NAMED, lost.len() as u64);
         self.model.lock().objects.retain(|name| !lost.contains(name));
         Ok(())
     }

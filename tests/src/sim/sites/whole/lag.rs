@@ -6,7 +6,7 @@ use holdfast_gateway_sync::site;
 use holdfast_wire::replication::SiteRole;
 
 use super::{BUCKET, WholeSiteOperator};
-use crate::sim::sites::context::text;
+use crate::sim::handle::text;
 use crate::sim::sites::model::LAG_IS_TRUE;
 use crate::sim::sites::plan::SimSide;
 
@@ -36,7 +36,7 @@ impl WholeSiteOperator {
         let expected = self.model.lock().written_before(standby.other(), complete_ms);
         if let Some(missing) = expected.difference(&present).next() {
             let claim = format!("{side:?} reports that {standby:?} is complete until {complete_ms}");
-            self.context.report(Err(format!("{LAG_IS_TRUE}: {claim}, but it lacks {missing}")));
+            self.context.journal.report(Err(format!("{LAG_IS_TRUE}: {claim}, but it lacks {missing}")));
         }
         Ok(())
     }

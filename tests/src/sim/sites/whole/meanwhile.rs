@@ -1,16 +1,11 @@
 //! What clients do during a planned switch, and during a rejoin.
 
-use std::time::Duration;
-
 use http::{Method, StatusCode};
-use tokio::time::sleep;
 
-use super::changes::bucket_name;
 use super::model::ACCESS_FOLLOWS;
 use super::{BUCKET, WholeSiteOperator};
 use crate::client::raw::Call;
 use crate::client::sign::Keys;
-use crate::sim::sites::context::text;
 use crate::sim::sites::plan::SimSide;
 
 /// The number of buckets that a client tries to create during a demotion.
@@ -23,28 +18,24 @@ impl WholeSiteOperator {
     pub(super) async fn churn(&self, side: SimSide) -> Vec<String> {
         let mut filled = Vec::new();
         for _ in 0..CREATIONS {
-            sleep(Duration::from_millis(self.draw(400))).await;
+            self.context.rest(0, 400).await;
             let name = format!("late-{}", self.model.lock().next_number());
             let put = Call::object(Method::PUT, &name, OBJECT).body(name.clone());
             if self.create_bucket(side, &name, false).await.is_ok() && self.change_object(side, put).await.is_ok() {
                 filled.push(name);
             }
 
-            let _ = if self.draw(3) == 0 { self.delete_bucket(side).await } else { self.write(side).await };
+            let _ = if self.context.draw(3) == 0 { self.delete_bucket(side).await } else { self.write(side).await };
         }
-        self.context.note(format!("operator: has filled {filled:?} during the demotion of {side:?}"));
+        self.context.journal.note(format!("operator: has filled {filled:?} during the demotion of {side:?}"));
         filled
     }
 
     /// Checks that the new primary has the objects of [`churn`](Self::churn).
     pub(super) async fn check_filled(&self, side: SimSide, filled: Vec<String>) -> Result<(), String> {
+        let site = self.context.site(side);
         for name in &filled {
-            let list = || async {
-                let site = self.context.site(side);
-                let bucket = site.router.bucket_now(&bucket_name(name)).await.map_err(text)?;
-                site.records(&bucket).await
-            };
-            if self.context.until(&format!("list {name} at {side:?}"), list).await.is_empty() {
+            if self.context.until(&format!("list {name} at {side:?}"), || site.records(name)).await.is_empty() {
                 return Err(format!("lossless switch: {side:?} lacks the object of {name}"));
             }
         }

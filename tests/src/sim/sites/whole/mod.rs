@@ -10,22 +10,20 @@ mod model;
 mod observer;
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use holdfast::remote::{self, RemoteSpec};
 use holdfast_gateway_sync::site::{ScopeOutcome, SiteStart};
 use holdfast_wire::site::SITE_USER;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
 use self::model::AccessModel;
-use super::context::{SitesContext, SitesPhase, text};
+use super::context::SitesContext;
 use super::plan::SimSide::{self, East, West};
 use super::plan::SitesAct;
-use super::relay::{RELAY_ADDRESS, SiteRelay};
+use super::relay::RELAY_ADDRESS;
 use crate::client::sign::Keys;
-use crate::rng::Rng;
-use crate::sim::coding;
+use crate::sim::handle::{remote_spec, text};
+use crate::sim::journal::Stage;
 
 /// The bucket that has the objects. The others come and go.
 const BUCKET: &str = "photos";
@@ -33,7 +31,6 @@ const BUCKET: &str = "photos";
 pub struct WholeSiteOperator {
     context: Arc<SitesContext>,
     model: Mutex<AccessModel>,
-    rng: Mutex<Rng>,
 }
 
 fn site_key() -> Keys {
@@ -42,41 +39,25 @@ fn site_key() -> Keys {
 
 impl WholeSiteOperator {
     pub fn new(context: Arc<SitesContext>) -> Arc<Self> {
-        Arc::new(Self { rng: Mutex::new(context.plan.rng(40)), model: Mutex::default(), context })
+        Arc::new(Self { model: Mutex::default(), context })
     }
 
-    /// Runs the relays, the observers and the script. The result is left in the log.
-    pub async fn run(self: Arc<Self>) {
-        let (context, mut tasks) = (&self.context, JoinSet::new());
-        for side in SimSide::BOTH {
-            tasks.spawn(SiteRelay::new(context.clone(), side).serve());
-        }
+    /// Runs the observers and the script.
+    pub async fn run(self: Arc<Self>, tasks: &mut JoinSet<()>) -> Result<(), String> {
         self.pair().await;
         for side in SimSide::BOTH {
             tasks.spawn(self.clone().keep_observing(side));
             tasks.spawn(self.clone().keep_watching(side));
         }
         tasks.spawn(self.clone().keep_prying());
-        context.report(self.follow_script().await);
-        context.with_log(|log| log.advance(SitesPhase::Finished));
+        self.follow_script().await
     }
 
     async fn pair(&self) {
         let (context, key) = (&self.context, site_key());
         for side in SimSide::BOTH {
-            let site = context.site(side);
-            let spec = RemoteSpec {
-                endpoint: format!("https://{RELAY_ADDRESS}"),
-                access_key: key.access.clone(),
-                secret_key: key.secret.clone(),
-                ..RemoteSpec::default()
-            };
-            let add = || async { remote::set(&site.admin, side.other().remote(), &spec, false).await.map_err(text) };
-            context.until(&format!("add the remote at {side:?}"), add).await;
+            context.add_remote(side, remote_spec(format!("https://{RELAY_ADDRESS}"), site_key())).await;
             context.until(&format!("create the site key at {side:?}"), || self.give_key(side, SITE_USER, &key)).await;
-            if site.erasure {
-                coding::turn_on(site.admin.cluster.clone(), Duration::ZERO).await;
-            }
         }
         context.until("create the bucket", || self.create_bucket(East, BUCKET, false)).await;
         context.until("create a user", || self.grant(East)).await;
@@ -94,19 +75,15 @@ impl WholeSiteOperator {
     async fn follow_script(&self) -> Result<(), String> {
         let context = &self.context;
         self.converge().await?;
-        context.with_log(|log| log.advance(SitesPhase::Faults));
+        context.journal.advance(Stage::Faults);
         for act in &context.plan.acts {
             self.make_changes(context.primary(), 12).await;
             self.try_changes_at(context.primary().other()).await?;
-            context.note(format!("operator: {act:?} begins"));
+            context.journal.note(format!("operator: {act:?} begins"));
             if *act == SitesAct::Force { self.force().await? } else { self.switch().await? }
         }
         self.make_changes(context.primary(), 6).await;
-        context.with_log(|log| log.advance(SitesPhase::Calm));
+        context.journal.advance(Stage::Calm);
         self.converge().await
-    }
-
-    fn draw(&self, bound: u64) -> u64 {
-        self.rng.lock().below(bound)
     }
 }

@@ -4,17 +4,17 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_wire::replication::ReplicationLink;
 use holdfast_wire::site::SiteSettings;
 use http::{Method, StatusCode};
 use tokio::time::sleep;
 
-use super::changes::bucket_name;
 use super::model::{ACCESS_FOLLOWS, GuardedObject, SharedState};
 use super::{BUCKET, WholeSiteOperator};
 use crate::client::raw::Call;
 use crate::client::sign::Keys;
-use crate::sim::sites::context::text;
+use crate::sim::handle::text;
+use crate::sim::journal::OPERATIONS;
+use crate::sim::sites::context::CLIENT_TIMEOUT;
 use crate::sim::sites::plan::SimSide;
 
 /// A gateway of a primary uses its cached identities for up to half a second.
@@ -32,7 +32,7 @@ impl WholeSiteOperator {
     pub(super) async fn observe(&self, side: SimSide) -> Result<SiteSettings, String> {
         let floor = self.model.lock().adopted[side as usize];
         let settings = self.context.site(side).router.site_settings().await.map_err(text)?;
-        self.context.report(self.model.lock().check(side, floor, &settings));
+        self.context.journal.report(self.model.lock().check(side, floor, &settings));
         Ok(settings)
     }
 
@@ -45,6 +45,7 @@ impl WholeSiteOperator {
             if self.read(standby, &revoked, &name, turn / 4).await == Ok(StatusCode::OK) {
                 let key = revoked.access;
                 self.context
+                    .journal
                     .report(Err(format!("{ACCESS_FOLLOWS}: {standby:?} has served {name} to the revoked {key}")));
             }
         }
@@ -58,9 +59,9 @@ impl WholeSiteOperator {
         object: &str,
         gateway: usize,
     ) -> Result<StatusCode, String> {
-        let mut client = self.context.client_with(side, gateway, key.clone());
+        let mut client = self.context.site(side).client(gateway, key.clone(), CLIENT_TIMEOUT);
         let status = client.call(Call::object(Method::GET, BUCKET, object)).await.map_err(text)?.status;
-        self.context.with_log(|log| log.operations += 1);
+        self.context.journal.count(OPERATIONS, 1);
         if status == StatusCode::SERVICE_UNAVAILABLE { Err(format!("{side:?} is unavailable")) } else { Ok(status) }
     }
 
@@ -71,7 +72,7 @@ impl WholeSiteOperator {
             (model.keys.clone(), model.objects.first().cloned().ok_or("liveness: no object is left")?)
         };
         for key in keys {
-            let status = self.context.until_quietly("try a key", || self.read(side, &key, &object, 0)).await;
+            let status = self.context.until("try a key", || self.read(side, &key, &object, 0)).await;
             let expected = if works(&key) { StatusCode::OK } else { StatusCode::FORBIDDEN };
             if status != expected {
                 return Err(format!("{ACCESS_FOLLOWS}: {} gets {status} at {side:?}, and not {expected}", key.access));
@@ -81,9 +82,7 @@ impl WholeSiteOperator {
     }
 
     pub(super) async fn objects_at(&self, side: SimSide) -> Result<BTreeSet<String>, String> {
-        let site = self.context.site(side);
-        let bucket = site.router.bucket_now(&bucket_name(BUCKET)).await.map_err(text)?;
-        Ok(site.records(&bucket).await?.iter().map(|record| record.key.to_string()).collect())
+        Ok(self.context.site(side).records(BUCKET).await?.iter().map(|record| record.key.to_string()).collect())
     }
 
     /// Waits for a lag of 0, and checks that both sites have the same settings and objects, and decide alike.
@@ -104,11 +103,7 @@ impl WholeSiteOperator {
             return Err(format!("the link is {:?}, and {:?} are unpaired", ours.link, ours.unpaired()));
         }
         for bucket in &ours.buckets {
-            let backlog = self.context.site(primary).router.replication_backlog(bucket).await;
-            let is_complete = ReplicationLink::of(bucket).is_some_and(|link| link.complete);
-            if !is_complete || backlog.as_ref().is_none_or(|backlog| !backlog.is_empty()) {
-                return Err(format!("{} is not complete, or has the backlog {backlog:?}", bucket.name));
-            }
+            self.context.site(primary).has_sent(bucket).await?;
         }
         let (theirs, copies) = (self.observe(standby).await?, self.objects_at(standby).await?);
         if theirs.link.as_ref().is_some_and(|link| link.wants_snapshot) {
