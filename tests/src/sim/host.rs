@@ -7,6 +7,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::task::{JoinHandle, LocalSet};
 
 /// A host, which is idle unless it has a process.
+#[derive(Default)]
 pub struct Host {
     runtime: Option<Runtime>,
     /// The tasks that are not `Send`, if the process has had any.
@@ -14,15 +15,10 @@ pub struct Host {
     /// While it is set, the process does not run, but its clock does (`SIGSTOP`).
     pub is_paused: bool,
     missed: Duration,
-    /// The clock rate in thousandths of real speed, and the fraction of a step that is carried over.
-    rate: u64,
+    /// The clock rate in thousandths of real speed, if it drifts.
+    pub rate: Option<u64>,
+    /// The fraction of a step that is carried over.
     owed: u64,
-}
-
-impl Default for Host {
-    fn default() -> Self {
-        Self { runtime: None, local: None, is_paused: false, missed: Duration::ZERO, rate: EVEN, owed: 0 }
-    }
 }
 
 /// The rate of a clock without drift.
@@ -50,11 +46,6 @@ impl Host {
     /// Advances the clock of the process without running it.
     pub fn suspend(&mut self, time: Duration) {
         self.missed += time;
-    }
-
-    /// Sets the clock rate, in thousandths of real speed.
-    pub fn drift(&mut self, rate: u64) {
-        self.rate = rate;
     }
 
     /// Spawns a task in the process.
@@ -91,7 +82,7 @@ impl Host {
     /// Runs the process for one step of `time`. With clock drift, it occasionally runs zero or two steps.
     pub fn step(&mut self, time: Duration) {
         let Some(runtime) = &self.runtime else { return };
-        self.owed += self.rate;
+        self.owed += self.rate.unwrap_or(EVEN);
         let steps = self.owed / EVEN;
         self.owed %= EVEN;
         if steps == 0 {

@@ -226,9 +226,7 @@ impl Cluster {
 
     fn new_host(&mut self) -> Host {
         let mut host = Host::default();
-        if self.plan.has(Kind::Drift) {
-            host.drift(950 + self.order.below(101));
-        }
+        host.rate = self.plan.has(Kind::Drift).then(|| 950 + self.order.below(101));
         host
     }
 

@@ -187,6 +187,7 @@ impl JobContext {
     /// `holdfast cluster drain`, or its `--cancel`; whether it was accepted.
     async fn drain(&self, subject: &str, id: NodeId, drain: bool) -> bool {
         let began = Instant::now();
+        let is_final = |error: &OperationError| is_refusal(error) || matches!(error, OperationError::NoSuchNode(_));
         loop {
             let result = match drain {
                 true => node::drain(&self.admin, &[id.to_string()], SharedZones::Allowed).await,
@@ -194,12 +195,7 @@ impl JobContext {
             };
             match result {
                 Ok(()) => return true,
-                Err(
-                    refusal @ (OperationError::Refused(_)
-                    | OperationError::RemovalRisk(_)
-                    | OperationError::NoHome(_)
-                    | OperationError::NoSuchNode(_)),
-                ) if began.elapsed() > GIVE_UP_AFTER => {
+                Err(refusal) if is_final(&refusal) && began.elapsed() > GIVE_UP_AFTER => {
                     self.note(format!("{subject}: refused: {refusal}"));
                     return false;
                 }
@@ -248,9 +244,7 @@ impl JobContext {
                 {
                     listed = false;
                 }
-                Err(
-                    error @ (OperationError::Refused(_) | OperationError::RemovalRisk(_) | OperationError::NoHome(_)),
-                ) if give_up_after.is_some_and(|limit| began.elapsed() > limit) => {
+                Err(error) if is_refusal(&error) && give_up_after.is_some_and(|limit| began.elapsed() > limit) => {
                     self.note(format!("{subject}: refused: {error}"));
                     return false;
                 }
@@ -259,4 +253,8 @@ impl JobContext {
             }
         }
     }
+}
+
+fn is_refusal(error: &OperationError) -> bool {
+    matches!(error, OperationError::Refused(_) | OperationError::RemovalRisk(_) | OperationError::NoHome(_))
 }

@@ -85,11 +85,7 @@ impl JobContext {
         self.grow(usize::from(GROWN_VOTERS) - 3).await;
         let raised = self.ask_root(|request| RootRequest::SetReplicas { request, replicas: GROWN_VOTERS }).await;
         raised.map_err(|refusal| format!("liveness: {GROWN_VOTERS} replicas were refused: {refusal}"))?;
-        self.await_cluster("growth", |site| {
-            let small = site.custody.voter_sets().find(|voters| voters.len() < GROWN_VOTERS.into());
-            small.map(|voters| format!("a group has the voters {voters:?}"))
-        })
-        .await;
+        self.await_voters("growth", |voters| voters.len() >= GROWN_VOTERS.into()).await;
         Ok(())
     }
 
@@ -109,11 +105,7 @@ impl JobContext {
         });
         let (at, id) = stopped.await;
         self.note(format!("{} dies, and {}", name(at), if returns { "will return" } else { "its disk is lost" }));
-        self.await_cluster("replacement", move |site| {
-            let voters = site.custody.voter_sets().find(|voters| id.is_some_and(|id| voters.contains(&id)));
-            voters.map(|voters| format!("a group has the voters {voters:?}"))
-        })
-        .await;
+        self.await_voters("replacement", move |voters| id.is_none_or(|id| !voters.contains(&id))).await;
         if returns {
             self.with_cluster(move |site| site.cluster.resume(at)).await;
         }
@@ -187,6 +179,11 @@ impl JobContext {
             seated.map(|(group, shard)| format!("group {group} has seats and {} coded blobs", shard.coded_blobs()))
         })
         .await;
+    }
+
+    async fn await_voters(&self, subject: &str, is_right: impl Fn(&BTreeSet<NodeId>) -> bool + Copy + Send + 'static) {
+        let wrong = move |site: &ClusterAccess<'_>| site.custody.voter_sets().find(|voters| !is_right(voters)).cloned();
+        self.await_cluster(subject, move |site| Some(format!("a group has the voters {:?}", wrong(site)?))).await;
     }
 
     /// Waits until `obstacle` finds none.

@@ -88,7 +88,7 @@ impl Simulation {
         // The other invariants do not hold any more.
         let tick: Tick = |run| {
             run.cluster.tick();
-            run.status.check(&run.cluster, &run.custody)
+            run.checkers.status.check(&run.cluster, &run.custody)
         };
         let names = |status: &ClusterStatus, lost: bool| {
             matches!(&status.unreadable[..], [one] if one.object == object && one.lost == lost)

@@ -88,7 +88,7 @@ impl Simulation {
         {
             return Err(format!("agreement: {}", found.join("; ")));
         }
-        self.watch.complete(&self.cluster)?;
+        self.checkers.watch.complete(&self.cluster)?;
         self.took_every_path()?;
         self.one_owner()
     }

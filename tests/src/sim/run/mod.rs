@@ -107,22 +107,29 @@ pub(super) struct Simulation {
     operator: Option<JoinHandle<()>>,
     backups: Arc<Mutex<Backups>>,
     archive: Archive,
+    custody: Custody,
+    checkers: Checkers,
+    /// The acknowledged writes and the written fragments at the previous tick.
+    counts: (u64, u64),
+}
+
+/// The checkers besides [`Custody`], which faults and jobs use too.
+#[derive(Default)]
+struct Checkers {
     watch: InvariantChecker,
-    homes: Option<HomeChecker>,
+    homes: HomeChecker,
     acknowledgements: Option<AcknowledgementChecker>,
     durable: Durable,
-    custody: Custody,
     status: StatusChecker,
     pending: PendingChecker,
     /// The time of the next durability check.
     look_ms: u64,
-    /// The acknowledged writes and the written fragments at the previous tick.
-    counts: (u64, u64),
 }
 
 impl Simulation {
     pub fn new(plan: &Plan) -> Self {
         let cluster = Cluster::new(plan);
+        let acknowledgements = plan.has(Kind::Probes).then(|| AcknowledgementChecker::new(plan.seed));
         Self {
             journal: cluster.journal.clone(),
             cluster,
@@ -132,14 +139,8 @@ impl Simulation {
             operator: None,
             backups: Arc::default(),
             archive: Archive::default(),
-            watch: InvariantChecker::default(),
-            homes: plan.has(Kind::Rearrange).then(HomeChecker::default),
-            acknowledgements: plan.has(Kind::Probes).then(|| AcknowledgementChecker::new(plan.seed)),
-            durable: Durable::default(),
             custody: Custody::default(),
-            status: StatusChecker::default(),
-            pending: PendingChecker::default(),
-            look_ms: 0,
+            checkers: Checkers { acknowledgements, ..Checkers::default() },
             counts: (0, 0),
         }
     }
@@ -149,11 +150,7 @@ impl Simulation {
         self.operator.take().iter().for_each(JoinHandle::abort);
         self.journal.end(OPERATOR);
         self.custody = Custody::default();
-        self.watch = InvariantChecker::default();
-        self.durable = Durable::default();
-        self.status = StatusChecker::default();
-        self.pending = PendingChecker::default();
-        self.acknowledgements = None;
+        self.checkers = Checkers::default();
     }
 
     fn note(&self, event: String) {
@@ -171,8 +168,8 @@ impl Simulation {
     pub fn tick(&mut self) -> Result<(), String> {
         self.act(self.progress())?;
         for at in std::mem::take(&mut self.cluster.swapped) {
-            self.watch.forget(at);
-            self.durable.forget(at);
+            self.checkers.watch.forget(at);
+            self.checkers.durable.forget(at);
             self.custody.check_all(&self.cluster, &format!("when the disk of {} was removed", name(at)))?;
         }
 
@@ -215,24 +212,25 @@ impl Simulation {
         self.journal.verdict()?;
 
         let spacing = self.cluster.plan[Setting::Spacing];
-        self.watch.check(&self.cluster)?;
-        self.status.check(&self.cluster, &self.custody)?;
-        self.watch.left.drain(..).for_each(|member| self.durable.forget_member(member));
-        self.custody.check(&self.cluster, &self.watch.furthest, self.archive.take_acked_by_all())?;
-        self.pending.check(&self.cluster, &self.custody, spacing)?;
-        if let Some(acknowledgements) = &mut self.acknowledgements {
+        let Checkers { watch, homes, acknowledgements, durable, status, pending, look_ms } = &mut self.checkers;
+        watch.check(&self.cluster)?;
+        status.check(&self.cluster, &self.custody)?;
+        watch.left.drain(..).for_each(|member| durable.forget_member(member));
+        self.custody.check(&self.cluster, &watch.furthest, self.archive.take_acked_by_all())?;
+        pending.check(&self.cluster, &self.custody, spacing)?;
+        if let Some(acknowledgements) = acknowledgements {
             acknowledgements.check(&self.cluster)?;
         }
-        if let Some(homes) = &mut self.homes {
+        if self.cluster.plan.has(Kind::Rearrange) {
             homes.check(&self.cluster, &self.custody)?;
         }
 
-        if self.cluster.now_ms() < self.look_ms {
+        if self.cluster.now_ms() < *look_ms {
             return Ok(());
         }
-        self.look_ms = self.cluster.now_ms() + LOOK_EVERY * spacing;
+        *look_ms = self.cluster.now_ms() + LOOK_EVERY * spacing;
         self.custody.check_all(&self.cluster, "at a periodic check")?;
-        self.durable.look(&self.cluster, &self.watch.committed, &self.custody)
+        durable.look(&self.cluster, &watch.committed, &self.custody)
     }
 
     /// Runs for `ms` milliseconds, or until `is_enough`.
@@ -358,7 +356,7 @@ impl Simulation {
     fn add_up(&self) {
         let Custody { groups, uploads, history, .. } = &self.custody;
         self.journal.count(SIMULATED_MS, self.cluster.now_ms());
-        self.journal.count("logs purged", self.durable.purged.len() as u64);
+        self.journal.count("logs purged", self.checkers.durable.purged.len() as u64);
         self.journal.count("shards", groups.len().saturating_sub(1) as u64);
         if self.cluster.erasure {
             self.journal.count("blobs coded", uploads.coded());

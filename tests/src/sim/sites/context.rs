@@ -22,15 +22,17 @@ use super::model::BucketModel;
 use super::plan::{SimSide, SitesPlan};
 use super::relay::SiteRelay;
 use super::whole::WholeSiteOperator;
-use crate::client::raw::Raw;
+use super::writer::outcome_of;
+use crate::client::raw::{Call, Raw, Reply};
 use crate::rng::Rng;
 use crate::sim::cluster::{SECRET, Volume, keys};
 use crate::sim::coding;
 use crate::sim::gateway::remote_shared;
 use crate::sim::handle::{Handle, bucket_name, text};
-use crate::sim::journal::{ACKNOWLEDGED, Journal, Stage};
+use crate::sim::journal::{ACKNOWLEDGED, Journal, OPERATIONS, Stage};
 use crate::sim::net::SimNet;
 use crate::sim::plan::Kind;
+use crate::sim::retry::SimOutcome;
 
 /// Longer than a gateway's deadline.
 pub const CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -127,7 +129,7 @@ pub struct SitesContext {
     /// Writers share it during each write, so the operator can pause them.
     pub writing: RwLock<()>,
     handles: Mutex<[Arc<SiteHandle>; 2]>,
-    /// The operator's choices.
+    /// The choices of the operator and the relays.
     rng: Mutex<Rng>,
 }
 
@@ -194,6 +196,20 @@ impl SitesContext {
         let bucket = self.site(side).bucket(side.bucket()).await?;
         let link = ReplicationLink::of(&bucket).ok_or("the bucket is not replicated")?;
         Ok((bucket, link))
+    }
+
+    /// Sends a write of the operator once. Returns `None` if the site refuses it.
+    pub async fn send(&self, side: SimSide, write: Call) -> Result<Option<Reply>, String> {
+        let outcome = outcome_of(self.client(side, 0).call(write).await);
+        self.journal.count(OPERATIONS, 1);
+        match outcome.inspect_err(|violation| self.journal.report(Err(violation.clone())))? {
+            SimOutcome::Acknowledged(reply) => {
+                self.count_acknowledged();
+                Ok(Some(reply))
+            }
+            SimOutcome::Refused => Ok(None),
+            SimOutcome::NotSent | SimOutcome::Unknown => Err("it is unavailable".to_owned()),
+        }
     }
 
     pub fn with_log<T>(&self, action: impl FnOnce(&mut SitesLog) -> T) -> T {

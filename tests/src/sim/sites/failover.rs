@@ -6,13 +6,12 @@ use holdfast_gateway_sync::replication::control::{DemotionOutcome, DivergenceKin
 use holdfast_wire::replication::{ListedRecord, SiteRole};
 use tokio::time::{Instant, sleep};
 
-use super::context::{FORCED, NAMED, SitesContext};
+use super::context::{NAMED, SitesContext};
 use super::model::ModelVersion;
 use super::plan::SimSide;
-use super::writer::{outcome_of, put, version_of};
+use super::writer::{put, version_of};
 use crate::sim::handle::{bucket_name, text};
 use crate::sim::journal::Stage;
-use crate::sim::retry::SimOutcome;
 
 /// A superseded primary must refuse writes after this long without faults. The sites announce themselves every 10 s,
 /// and a circuit breaker stays open for up to 30 s.
@@ -38,7 +37,6 @@ impl SitesContext {
             self.start_over(new).await
         };
         self.with_log(|log| log.severed = false);
-        self.journal.count(FORCED, 1);
         missing.extend(self.write_until_refused(old).await?);
         self.rejoin(old, &missing).await
     }
@@ -57,7 +55,7 @@ impl SitesContext {
     /// Writes new keys to a superseded primary until it refuses one. Returns those that it has acknowledged.
     async fn write_until_refused(&self, side: SimSide) -> Result<Vec<(String, ModelVersion)>, String> {
         let (mut acknowledged, mut last_fault) = (Vec::new(), Instant::now());
-        while let Some(written) = self.try_write(side, PROBE).await? {
+        while let Some(written) = self.try_write(side, PROBE).await {
             acknowledged.push(written);
             if self.journal.stage() == Stage::Faults {
                 last_fault = Instant::now();
@@ -70,22 +68,12 @@ impl SitesContext {
     }
 
     /// Writes keys that the model does not know, until a site acknowledges or refuses one.
-    pub(super) async fn try_write(
-        &self,
-        side: SimSide,
-        prefix: &str,
-    ) -> Result<Option<(String, ModelVersion)>, String> {
+    pub(super) async fn try_write(&self, side: SimSide, prefix: &str) -> Option<(String, ModelVersion)> {
         let write = || async {
             let size = self.with_log(|log| log.model.new_size(0));
             let key = format!("{prefix}{size}");
-            match outcome_of(self.client(side, 0).call(put(side, &key, size)).await) {
-                Ok(SimOutcome::Acknowledged(reply)) => {
-                    Ok(Ok(Some((key, ModelVersion { id: version_of(&reply), size, tags: None }))))
-                }
-                Ok(SimOutcome::Refused) => Ok(Ok(None)),
-                Ok(SimOutcome::NotSent | SimOutcome::Unknown) => Err("it is unavailable".to_owned()),
-                Err(violation) => Ok(Err(violation)),
-            }
+            let reply = self.send(side, put(side, &key, size)).await?;
+            Ok(reply.map(|reply| (key, ModelVersion { id: version_of(&reply), size, tags: None })))
         };
         self.until(&format!("try a write at {side:?}"), write).await
     }

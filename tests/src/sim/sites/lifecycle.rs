@@ -26,10 +26,10 @@ impl SitesContext {
         self.set_rules(Some(Lifecycle { rules, day_ms: DAY_MS, size_varies: false })).await;
 
         self.with_log(|log| log.severed = true);
-        let unsent = self.write_new(BRIEF).await?;
+        let unsent = self.write_new(BRIEF).await;
         // The standby cannot derive from a renamed object when the one under it became noncurrent.
-        let source = self.write_new("renamed/").await?;
-        let target = self.write_new("renamed/").await?;
+        let source = self.write_new("renamed/").await;
+        let target = self.write_new("renamed/").await;
         self.rest(2000, 3000).await;
         let listed = self.until("list the primary", || self.inspect(side)).await;
         if !listed.iter().find(|record| record.key.as_str() == unsent).is_some_and(|newest| !newest.summary.marker) {
@@ -58,10 +58,10 @@ impl SitesContext {
     }
 
     /// Writes new keys with this prefix at the primary, and returns the first that it acknowledges.
-    async fn write_new(&self, prefix: &str) -> Result<String, String> {
+    async fn write_new(&self, prefix: &str) -> String {
         loop {
-            if let Some((key, _)) = self.try_write(self.primary(), prefix).await? {
-                return Ok(key);
+            if let Some((key, _)) = self.try_write(self.primary(), prefix).await {
+                return key;
             }
         }
     }

@@ -11,7 +11,7 @@ use holdfast_wire::replication::{ReplicationLink, SiteRole};
 use http::Method;
 use tokio::task::JoinSet;
 
-use super::context::{PLANNED, SitesContext};
+use super::context::{FORCED, PLANNED, SitesContext};
 use super::plan::SimSide::{self, East, West};
 use super::plan::{RecoveryMethod, SitesAct};
 use super::relay::RELAY_ADDRESS;
@@ -136,7 +136,6 @@ impl SitesContext {
         self.promote(new, false).await;
         self.with_log(|log| log.caught_up(new, "lossless switch"));
         self.with_log(|log| log.primary = new);
-        self.journal.count(PLANNED, 1);
         self.until("list the new primary", || self.inspect(new)).await;
         Ok(())
     }
@@ -147,5 +146,6 @@ impl SitesContext {
         let promote = || async { self.site(side).replicator.promote(&name, force).await.map_err(text) };
         let promotion = self.until(&format!("promote {side:?}"), promote).await;
         self.journal.report(self.with_log(|log| log.model.check_writer(side, promotion.era)));
+        self.journal.count(if force { FORCED } else { PLANNED }, 1);
     }
 }

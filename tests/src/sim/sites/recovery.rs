@@ -7,7 +7,7 @@ use holdfast_replica::file::SimulatedFiles;
 use holdfast_replica::node::{NodeConfig, RestoreProgress, Salvage, restore_alone};
 use holdfast_wire::replication::ListedRecord;
 
-use super::context::{FORCED, SitesContext};
+use super::context::SitesContext;
 use super::failover::PROBE;
 use super::model::key_number;
 use super::observer::differences;
@@ -34,7 +34,7 @@ impl SitesContext {
         self.replace(lost, volume).await;
         // Even with its credentials, and asked to, the site must send nothing.
         self.connect_to_other(lost).await;
-        let written = self.try_write(lost, PROBE).await?;
+        let written = self.try_write(lost, PROBE).await;
         self.verify(lost).await;
         self.rest(2000, 3000).await;
         let after = self.settled(self.until("list the other site", || self.inspect(other)).await);
@@ -50,7 +50,6 @@ impl SitesContext {
         let primary = if self.percent(30) { lost } else { other };
         self.promote(primary, true).await;
         let missing = self.start_over(primary).await;
-        self.journal.count(FORCED, 1);
         drop(paused);
         self.rejoin(primary.other(), &missing).await
     }

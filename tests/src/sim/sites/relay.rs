@@ -16,7 +16,6 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::context::SitesContext;
 use super::plan::SimSide;
-use crate::rng::Rng;
 use crate::sim::journal::Stage;
 use crate::sim::server::{Answer, serve};
 
@@ -45,7 +44,6 @@ enum RequestFate {
 pub struct SiteRelay {
     context: Arc<SitesContext>,
     to: SimSide,
-    rng: Mutex<Rng>,
     stalled_until: Mutex<Instant>,
     /// The deliveries that nobody waits for.
     late: Mutex<JoinSet<()>>,
@@ -54,15 +52,14 @@ pub struct SiteRelay {
 impl SiteRelay {
     pub async fn serve(context: Arc<SitesContext>, to: SimSide) {
         let net = context.nets[to.other() as usize].host(RELAY);
-        let rng = Mutex::new(context.rng(&format!("relay to {to:?}")));
-        let relay = Self { context, to, rng, stalled_until: Mutex::new(Instant::now()), late: Mutex::default() };
+        let relay = Self { context, to, stalled_until: Mutex::new(Instant::now()), late: Mutex::default() };
         serve(net, RELAY_ADDRESS, Arc::new(relay), Self::respond).await;
     }
 
     async fn respond(self: Arc<Self>, request: Request<Bytes>) -> Answer {
         let request = request.map(Full::new);
         let fate = self.draw_fate();
-        let delay = Duration::from_millis(100 + self.draw(2500));
+        let delay = Duration::from_millis(100 + self.context.draw(2500));
         match fate {
             RequestFate::Delayed => sleep(delay).await,
             RequestFate::Stalls => *self.stalled_until.lock() = Instant::now() + delay,
@@ -77,7 +74,7 @@ impl SiteRelay {
         self.wait_out_stall().await;
         let response = self.forward(request).await?;
         // The sender's next step waits for this response, so the site can be seen between two steps.
-        if self.draw(100) < 25 && self.context.journal.stage() == Stage::Faults {
+        if self.context.percent(25) && self.context.journal.stage() == Stage::Faults {
             self.inspect().await;
         }
         self.wait_out_stall().await;
@@ -86,7 +83,7 @@ impl SiteRelay {
 
     fn draw_fate(&self) -> RequestFate {
         let severed = self.context.with_log(|log| log.severed);
-        let fate = match self.draw(100) {
+        let fate = match self.context.draw(100) {
             0..50 if severed => RequestFate::Late,
             _ if severed => RequestFate::Lost,
             _ if self.context.journal.stage() != Stage::Faults => RequestFate::Passes,
@@ -113,7 +110,7 @@ impl SiteRelay {
 
     async fn forward(&self, request: Request<Full<Bytes>>) -> Answer {
         let (site, net) = (self.context.site(self.to), self.context.nets[self.to as usize].host(RELAY));
-        let stream = net.connect(&site.gateways[self.draw(site.gateways.len() as u64) as usize]).await?;
+        let stream = net.connect(&site.gateways[self.context.draw(site.gateways.len() as u64) as usize]).await?;
         let (mut sender, connection) =
             client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
         let exchange = async move {
@@ -135,9 +132,5 @@ impl SiteRelay {
     async fn wait_out_stall(&self) {
         let until = *self.stalled_until.lock();
         sleep_until(until).await;
-    }
-
-    fn draw(&self, bound: u64) -> u64 {
-        self.rng.lock().below(bound)
     }
 }

@@ -2,7 +2,7 @@
 
 use holdfast_wire::replication::{ListedRecord, SiteRole};
 
-use super::context::{FORCED, SitesContext};
+use super::context::SitesContext;
 use super::failover::{PROBE, contains};
 use super::model::ModelVersion;
 use super::plan::SimSide;
@@ -20,7 +20,7 @@ impl SitesContext {
         let paused = self.writing.write().await;
         self.converge(false).await?;
         let volume = self.site(old).with_run(|run| run.cluster.machines[0].copy_volume()).await;
-        let lost = self.write_some(old, LOST_WRITES).await?;
+        let lost = self.write_some(old, LOST_WRITES).await;
         // Without an announcement in between, only the versions themselves show that the standby is ahead.
         if self.percent(40) {
             self.rest(10_000, 12_000).await;
@@ -28,7 +28,7 @@ impl SitesContext {
         self.converge(false).await?;
         self.start_over(ahead).await;
         self.replace(old, volume).await;
-        let later = self.write_some(old, LATER_WRITES).await?;
+        let later = self.write_some(old, LATER_WRITES).await;
         let stopped = || async {
             self.verify(old).await;
             let roles = [self.bucket(old).await?.1.role, self.bucket(ahead).await?.1.role];
@@ -47,19 +47,18 @@ impl SitesContext {
         self.start_over(primary).await;
         let records: Vec<ListedRecord> = self.until("list the new primary", || self.inspect(primary)).await;
         let missing: Vec<_> = written.into_iter().filter(|(key, version)| !contains(&records, key, version)).collect();
-        self.journal.count(FORCED, 1);
         drop(paused);
         self.rejoin(primary.other(), &missing).await
     }
 
     /// Writes up to `count` new keys, and returns those that were acknowledged before the site refused one.
-    async fn write_some(&self, side: SimSide, count: usize) -> Result<Vec<(String, ModelVersion)>, String> {
+    async fn write_some(&self, side: SimSide, count: usize) -> Vec<(String, ModelVersion)> {
         let mut written = Vec::new();
         while written.len() < count
-            && let Some(version) = self.try_write(side, PROBE).await?
+            && let Some(version) = self.try_write(side, PROBE).await
         {
             written.push(version);
         }
-        Ok(written)
+        written
     }
 }

@@ -17,10 +17,7 @@ use crate::client::raw::Call;
 use crate::client::sign::Keys;
 use crate::sim::cluster::keys;
 use crate::sim::handle::{bucket_name, text};
-use crate::sim::journal::OPERATIONS;
-use crate::sim::retry::SimOutcome;
 use crate::sim::sites::plan::SimSide;
-use crate::sim::sites::writer::outcome_of;
 
 const USERS: [&str; 2] = ["ann", "bob"];
 const BUCKETS: [&str; 2] = ["docs", "logs"];
@@ -140,21 +137,12 @@ impl WholeSiteOperator {
 
     pub(super) async fn put(&self, side: SimSide, name: String) -> Result<(), String> {
         self.change_object(side, Call::object(Method::PUT, BUCKET, &name).body(name.clone())).await?;
-        self.model.lock().acknowledge(name, side, self.context.now_ms());
+        self.model.lock().objects.insert(name, (side, self.context.now_ms()));
         Ok(())
     }
 
     /// Succeeds if the write is acknowledged.
     pub(super) async fn change_object(&self, side: SimSide, call: Call) -> Result<(), String> {
-        let outcome = outcome_of(self.context.client(side, 0).call(call).await);
-        self.context.journal.count(OPERATIONS, 1);
-        match outcome.inspect_err(|violation| self.context.journal.report(Err(violation.clone())))? {
-            SimOutcome::Acknowledged(_) => {
-                self.context.count_acknowledged();
-                Ok(())
-            }
-            SimOutcome::Refused => Err("it is refused".to_owned()),
-            SimOutcome::NotSent | SimOutcome::Unknown => Err("it is unavailable".to_owned()),
-        }
+        self.context.send(side, call).await?.map(drop).ok_or_else(|| "it is refused".to_owned())
     }
 }

@@ -28,7 +28,6 @@ impl WholeSiteOperator {
         let (_, filled) = join(demotion, self.churn(old)).await;
         let last = SharedState::of(&context.until("read the old primary", || self.observe(old)).await);
         self.promote(new, false).await;
-        context.journal.count(PLANNED, 1);
         let first = SharedState::of(&context.until("read the new primary", || self.observe(new)).await);
         self.check_filled(new, filled).await?;
         let (differing, lost) = (first.differences(&last), self.missing_at(new).await);
@@ -54,7 +53,6 @@ impl WholeSiteOperator {
         self.model.lock().guarded.take_if(|object| object.standby == new);
         let key = self.delete_and_grant(new, &doomed).await;
         context.with_log(|log| log.severed = false);
-        context.journal.count(FORCED, 1);
 
         tokio::select! {
             biased;
@@ -99,14 +97,14 @@ impl WholeSiteOperator {
             return Err(format!("losses are named: the sites differ in {unnamed}, but demote names {named:?}"));
         }
         context.journal.count(NAMED, lost.len() as u64);
-        self.model.lock().objects.retain(|name| !lost.contains(name));
+        self.model.lock().objects.retain(|name, _| !lost.contains(name));
         Ok(())
     }
 
     /// The acknowledged objects that a site lacks.
     async fn missing_at(&self, side: SimSide) -> BTreeSet<String> {
         let present = self.context.until(&format!("list {side:?}"), || self.objects_at(side)).await;
-        self.model.lock().objects.difference(&present).cloned().collect()
+        self.model.lock().missing(&present).into_keys().collect()
     }
 
     async fn demote(&self, side: SimSide, divergence: OnDivergence) -> Result<SiteDemotion, String> {
@@ -117,6 +115,7 @@ impl WholeSiteOperator {
         let promote = || async { self.context.site(side).whole.promote(force).await.map_err(text) };
         self.context.until(&format!("promote {side:?}"), promote).await;
         self.context.with_log(|log| log.primary = side);
+        self.context.journal.count(if force { FORCED } else { PLANNED }, 1);
         if force {
             let release = || async { self.context.site(side).whole.end_holds(None).await.map_err(text) };
             self.context.until(&format!("release the buckets of {side:?}"), release).await;

@@ -33,8 +33,8 @@ impl WholeSiteOperator {
         let Some(complete_ms) = member.and_then(|member| member.complete_ms) else { return Ok(()) };
 
         let present = self.objects_at(standby).await?;
-        let expected = self.model.lock().written_before(standby.other(), complete_ms);
-        if let Some(missing) = expected.difference(&present).next() {
+        let mut missing = self.model.lock().missing(&present).into_iter();
+        if let Some((missing, _)) = missing.find(|(_, (writer, ms))| *writer != standby && *ms < complete_ms) {
             let claim = format!("{side:?} reports that {standby:?} is complete until {complete_ms}");
             self.context.journal.report(Err(format!("{LAG_IS_TRUE}: {claim}, but it lacks {missing}")));
         }

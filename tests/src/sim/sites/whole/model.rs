@@ -69,10 +69,8 @@ pub struct AccessModel {
     pub keys: Vec<Keys>,
     /// The newest such object. A key that is unknown would make the gateways refresh their caches.
     pub guarded: Option<GuardedObject>,
-    /// The acknowledged objects that no forced promotion has left behind.
-    pub objects: BTreeSet<String>,
-    /// The site that acknowledged each object, and the time in Unix milliseconds.
-    acknowledgements: BTreeMap<String, (SimSide, u64)>,
+    /// The acknowledged objects that no forced promotion has left behind, each with its site and its Unix milliseconds.
+    pub objects: BTreeMap<String, (SimSide, u64)>,
     /// Makes names unique.
     counter: u64,
 }
@@ -83,18 +81,9 @@ impl AccessModel {
         self.counter
     }
 
-    pub fn acknowledge(&mut self, object: String, side: SimSide, now_ms: u64) {
-        self.acknowledgements.insert(object.clone(), (side, now_ms));
-        self.objects.insert(object);
-    }
-
-    /// Those of the [`objects`](Self::objects) that `side` acknowledged before a time.
-    pub fn written_before(&self, side: SimSide, before_ms: u64) -> BTreeSet<String> {
-        let is_earlier = |object: &&String| {
-            let (writer, acknowledged_ms) = self.acknowledgements[*object];
-            writer == side && acknowledged_ms < before_ms
-        };
-        self.objects.iter().filter(is_earlier).cloned().collect()
+    /// Those of the [`objects`](Self::objects) that are not `present`.
+    pub fn missing(&self, present: &BTreeSet<String>) -> BTreeMap<String, (SimSide, u64)> {
+        self.objects.clone().into_iter().filter(|(name, _)| !present.contains(name)).collect()
     }
 
     /// Checks a site's settings. `floor` is what it had adopted before they were requested.

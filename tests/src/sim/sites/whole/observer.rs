@@ -69,7 +69,7 @@ impl WholeSiteOperator {
     pub(super) async fn check_keys(&self, side: SimSide, works: impl Fn(&Keys) -> bool) -> Result<(), String> {
         let (keys, object) = {
             let model = self.model.lock();
-            (model.keys.clone(), model.objects.first().cloned().ok_or("liveness: no object is left")?)
+            (model.keys.clone(), model.objects.keys().next().cloned().ok_or("liveness: no object is left")?)
         };
         for key in keys {
             let status = self.context.until("try a key", || self.read(side, &key, &object, 0)).await;
@@ -116,7 +116,7 @@ impl WholeSiteOperator {
         let copy = SharedState::of(&theirs);
         Ok(if copy != state {
             Err(format!("{ACCESS_FOLLOWS}: at a lag of 0, the standby has {copy:?}, and not {state:?}"))
-        } else if copies != objects || !self.model.lock().objects.is_subset(&objects) {
+        } else if copies != objects || !self.model.lock().missing(&objects).is_empty() {
             Err(format!("standby follows: at a lag of 0, the standby has {copies:?}, and the primary {objects:?}"))
         } else {
             Ok(ours)
