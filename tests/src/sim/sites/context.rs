@@ -14,7 +14,6 @@ use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::replication::{ListedRecord, ReplicationLink};
 use parking_lot::Mutex;
 use tokio::sync::RwLock;
-use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::SCRIPT;
@@ -149,17 +148,16 @@ impl SitesContext {
 
     /// Runs the relays, the clients and the script.
     pub async fn run(self: Arc<Self>) -> Result<(), String> {
-        let mut tasks = JoinSet::new();
         for side in SimSide::BOTH {
-            tasks.spawn(SiteRelay::serve(self.clone(), side));
+            tokio::spawn(SiteRelay::serve(self.clone(), side));
             let site = self.site(side);
             if site.plan.has(Kind::Erasure) {
                 coding::turn_on(site.admin.cluster.clone(), Duration::ZERO).await;
             }
         }
         match self.plan.is_whole {
-            true => WholeSiteOperator::new(self).run(&mut tasks).await,
-            false => self.operate(&mut tasks).await,
+            true => WholeSiteOperator::run(self).await,
+            false => self.operate().await,
         }
     }
 
@@ -240,6 +238,15 @@ impl SitesContext {
         sleep(Duration::from_millis(ms * factor)).await;
     }
 
+    /// Repeats a check of a site for ever, with the first pause while that is the primary, and otherwise the second. A
+    /// round that a fault prevents is skipped.
+    pub async fn watch<F: Future>(&self, side: SimSide, pauses_ms: [u64; 2], check: impl Fn() -> F) {
+        loop {
+            self.think(pauses_ms[usize::from(side != self.primary())]).await;
+            check().await;
+        }
+    }
+
     /// Lets the clients work for a time between these numbers of milliseconds.
     pub async fn rest(&self, min_ms: u64, max_ms: u64) {
         sleep(Duration::from_millis(min_ms + self.draw(max_ms - min_ms))).await;
@@ -269,5 +276,14 @@ impl SitesContext {
     pub fn count_acknowledged(&self) {
         self.journal.count(ACKNOWLEDGED, 1);
         self.journal.record(Kind::Sites);
+    }
+}
+
+/// Runs endless clients until the script has ended.
+pub async fn beside<T>(script: impl Future<Output = T>, clients: impl Future) -> T {
+    tokio::select! {
+        biased;
+        outcome = script => outcome,
+        _ = clients => unreachable!("clients do not end"),
     }
 }

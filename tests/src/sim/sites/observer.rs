@@ -1,7 +1,5 @@
 //! Reads both sites, and checks what they show and what they claim against the model.
 
-use std::sync::Arc;
-
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::replication::{Era, ListedRecord, ProgressSelection, SiteRole};
 use http::{Method, StatusCode};
@@ -16,7 +14,7 @@ use crate::sim::journal::OPERATIONS;
 
 impl SitesContext {
     /// Reads keys at the primary and then at the standby, for ever.
-    pub async fn keep_reading(self: Arc<Self>) {
+    pub async fn keep_reading(&self) {
         let (mut clients, mut rng) = (SimSide::BOTH.map(|side| self.client(side, 1)), self.rng("reader"));
         loop {
             self.think(rng.below(500)).await;
@@ -55,14 +53,6 @@ impl SitesContext {
             }
             log.model.check_read(side, began, key, seen.as_ref())
         })
-    }
-
-    /// Checks what a site says about the lag, for ever. A round that a fault prevents is skipped.
-    pub async fn keep_watching(self: Arc<Self>, side: SimSide) {
-        loop {
-            self.think(if side == self.primary() { 600 } else { 1500 }).await;
-            let _ = self.check_lag(side).await;
-        }
     }
 
     /// Asks a site up to when the standby is complete, and at once looks whether that is true.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures::future::{join_all, join3};
 use holdfast::remote::RemoteSpec;
 use holdfast_gateway_sync::replication::control::OnDivergence;
 use holdfast_gateway_sync::replication::rules::ReplicationRules;
@@ -9,9 +10,8 @@ use holdfast_wire::configuration::{Document, Versioning};
 use holdfast_wire::remote::RemoteBucket;
 use holdfast_wire::replication::{ReplicationLink, SiteRole};
 use http::Method;
-use tokio::task::JoinSet;
 
-use super::context::{FORCED, PLANNED, SitesContext};
+use super::context::{FORCED, PLANNED, SitesContext, beside};
 use super::plan::SimSide::{self, East, West};
 use super::plan::{RecoveryMethod, SitesAct};
 use super::relay::RELAY_ADDRESS;
@@ -24,16 +24,14 @@ use crate::sim::retry::call;
 
 impl SitesContext {
     /// Runs the clients and the script of a paired bucket.
-    pub(super) async fn operate(self: Arc<Self>, tasks: &mut JoinSet<()>) -> Result<(), String> {
+    pub(super) async fn operate(self: Arc<Self>) -> Result<(), String> {
         let mut first = SitesWriter::new(self.clone(), 0);
         self.prepare(&mut first).await;
-        tasks.spawn(first.run());
-        tasks.spawn(SitesWriter::new(self.clone(), 1).run());
-        tasks.spawn(self.clone().keep_reading());
-        for side in SimSide::BOTH {
-            tasks.spawn(self.clone().keep_watching(side));
-        }
-        self.follow_script().await
+
+        let this = &*self;
+        let writers = [first, SitesWriter::new(self.clone(), 1)].map(SitesWriter::run);
+        let lags = SimSide::BOTH.map(|side| self.watch(side, [600, 1500], move || this.check_lag(side)));
+        beside(self.follow_script(), join3(join_all(writers), self.keep_reading(), join_all(lags))).await
     }
 
     async fn prepare(&self, writer: &mut SitesWriter) {

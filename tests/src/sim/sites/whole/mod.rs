@@ -1,23 +1,22 @@
 //! The runs that pair two whole sites. The operator makes [`changes`] to users, keys and buckets, and
 //! switches the sites in between, by force too ([`failover`]), while clients go on ([`meanwhile`]). The [`observer`]
-//! checks *access follows* against the [`model`], and [`lag`] checks *lag is true*.
+//! checks *access follows* and *lag is true* against the [`model`].
 
 mod changes;
 mod failover;
-mod lag;
 mod meanwhile;
 mod model;
 mod observer;
 
 use std::sync::Arc;
 
+use futures::future::{join_all, join3};
 use holdfast_gateway_sync::site::{ScopeOutcome, SiteStart};
 use holdfast_wire::site::SITE_USER;
 use parking_lot::Mutex;
-use tokio::task::JoinSet;
 
 use self::model::AccessModel;
-use super::context::SitesContext;
+use super::context::{SitesContext, beside};
 use super::plan::SimSide::{self, East, West};
 use super::plan::SitesAct;
 use super::relay::RELAY_ADDRESS;
@@ -38,19 +37,14 @@ fn site_key() -> Keys {
 }
 
 impl WholeSiteOperator {
-    pub fn new(context: Arc<SitesContext>) -> Arc<Self> {
-        Arc::new(Self { model: Mutex::default(), context })
-    }
-
     /// Runs the observers and the script.
-    pub async fn run(self: Arc<Self>, tasks: &mut JoinSet<()>) -> Result<(), String> {
-        self.pair().await;
-        for side in SimSide::BOTH {
-            tasks.spawn(self.clone().keep_observing(side));
-            tasks.spawn(self.clone().keep_watching(side));
-        }
-        tasks.spawn(self.clone().keep_prying());
-        self.follow_script().await
+    pub async fn run(context: Arc<SitesContext>) -> Result<(), String> {
+        let this = &Self { model: Mutex::default(), context };
+        this.pair().await;
+
+        let settings = SimSide::BOTH.map(|side| this.context.watch(side, [400, 100], move || this.observe(side)));
+        let lags = SimSide::BOTH.map(|side| this.context.watch(side, [600, 150], move || this.check_lag(side)));
+        beside(this.follow_script(), join3(join_all(settings), join_all(lags), this.keep_prying())).await
     }
 
     async fn pair(&self) {

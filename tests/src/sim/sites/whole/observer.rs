@@ -1,9 +1,10 @@
-//! Reads the settings of both sites, and tries the keys at both.
+//! Reads the settings and the recovery points of both sites, and tries the keys at both.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_gateway_sync::site;
+use holdfast_wire::replication::SiteRole;
 use holdfast_wire::site::SiteSettings;
 use http::{Method, StatusCode};
 use tokio::time::sleep;
@@ -15,19 +16,13 @@ use crate::client::sign::Keys;
 use crate::sim::handle::text;
 use crate::sim::journal::OPERATIONS;
 use crate::sim::sites::context::CLIENT_TIMEOUT;
+use crate::sim::sites::model::LAG_IS_TRUE;
 use crate::sim::sites::plan::SimSide;
 
 /// A gateway of a primary uses its cached identities for up to half a second.
 pub const CACHE_AGE: Duration = Duration::from_millis(1200);
 
 impl WholeSiteOperator {
-    pub(super) async fn keep_observing(self: Arc<Self>, side: SimSide) {
-        loop {
-            self.context.think(if side == self.context.primary() { 400 } else { 100 }).await;
-            let _ = self.observe(side).await;
-        }
-    }
-
     /// Reads and checks a site's settings. An error says why they could not be read.
     pub(super) async fn observe(&self, side: SimSide) -> Result<SiteSettings, String> {
         let floor = self.model.lock().adopted[side as usize];
@@ -36,8 +31,30 @@ impl WholeSiteOperator {
         Ok(settings)
     }
 
+    /// Asks a site up to when the standby is complete, and at once looks whether that is true. An error says why there
+    /// is no verdict.
+    pub(super) async fn check_lag(&self, side: SimSide) -> Result<(), String> {
+        let status = site::status(&self.context.site(side).router, self.context.now_ms()).await.map_err(text)?;
+        let Some(status) = status else { return Ok(()) };
+        let standby = match status.link.role {
+            SiteRole::Standby => side,
+            role if role.sends() => side.other(),
+            _ => return Ok(()),
+        };
+        let member = status.members.iter().find(|member| member.name.as_str() == BUCKET);
+        let Some(complete_ms) = member.and_then(|member| member.complete_ms) else { return Ok(()) };
+
+        let present = self.objects_at(standby).await?;
+        let mut missing = self.model.lock().missing(&present).into_iter();
+        if let Some((missing, _)) = missing.find(|(_, (writer, ms))| *writer != standby && *ms < complete_ms) {
+            let claim = format!("{side:?} reports that {standby:?} is complete until {complete_ms}");
+            self.context.journal.report(Err(format!("{LAG_IS_TRUE}: {claim}, but it lacks {missing}")));
+        }
+        Ok(())
+    }
+
     /// Tries to read the newest object at the standby with the key that was revoked before it, for ever.
-    pub(super) async fn keep_prying(self: Arc<Self>) {
+    pub(super) async fn keep_prying(&self) {
         for turn in 0..usize::MAX {
             self.context.think(50).await;
             let recent = self.model.lock().guarded.clone();
