@@ -131,11 +131,7 @@ impl Archive {
 
     /// Reads the first `count` acknowledged objects. `handle` may be that of a restored cluster.
     pub async fn read_first(&self, count: usize, handle: &Handle) -> Result<(), String> {
-        if count == 0 {
-            return Ok(());
-        }
-
-        let (_, bucket) = self.target();
+        let Some((_, bucket)) = self.0.lock().target.clone() else { return Ok(()) };
         let numbers = self.0.lock().acknowledged[..count].to_vec();
         let reads: Vec<_> = numbers.iter().map(|number| read(handle, &bucket, *number, self.len_of(*number))).collect();
         stream::iter(reads).buffer_unordered(PARALLEL).try_collect().await

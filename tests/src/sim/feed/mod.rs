@@ -104,7 +104,6 @@ struct FeedLog {
     history: History,
     /// The number of requests that the writers have begun.
     writes: u64,
-    rule_changes: u64,
     /// The events that the webhook has accepted, including repeats.
     arrivals: Vec<Event>,
     /// The number of gaps that were announced to it.
@@ -284,13 +283,12 @@ impl FeedLog {
             self.history.pulled_once(chain)?;
         }
         self.history.told(&self.arrivals, self.gaps)?;
-        let Self { writes, rule_changes, gaps, parked, refused, .. } = *self;
+        let Self { writes, gaps, parked, refused, .. } = *self;
         let (events, expired) = (self.arrivals.len(), chains.iter().filter(|chain| chain.expired).count());
         let pulled: usize = chains.iter().map(|chain| chain.events.len()).sum();
         let summary = format!(
-            "the feed ({limit:?}) had {writes} writes, {rule_changes} changes of rules, {events} events, {parked} \
-             parked changes, {gaps} gaps, {pulled} pulled changes and {expired} expired cursors; \
-             it refused writes: {refused}"
+            "the feed ({limit:?}) had {writes} writes, {events} events, {parked} parked changes, {gaps} gaps, \
+             {pulled} pulled changes and {expired} expired cursors; it refused writes: {refused}"
         );
         if (gaps > 0) != (limit == FeedLimit::Overflows) || (refused && limit != FeedLimit::Strict) {
             return Err(format!("told: the gaps or refusals do not fit the limit: {summary}"));

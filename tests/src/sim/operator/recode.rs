@@ -160,10 +160,9 @@ impl JobContext {
         });
         let large = large.await;
         self.await_cluster("coding", move |site| {
-            for shard in site.custody.groups.values() {
-                let k = shard.voters.last().and_then(|voters| CodeWidth::for_voters(voters.len()));
-                let mut rows = shard.blobs.iter().filter(|(blob, _)| large.contains(blob));
-                if let Some((blob, row)) = rows.find(|(_, row)| Some(row.k) != k) {
+            for (group, blob, row) in site.custody.blobs().filter(|(_, blob, _)| large.contains(blob)) {
+                let k = site.custody.groups[&group].voters.last().and_then(|set| CodeWidth::for_voters(set.len()));
+                if Some(row.k) != k {
                     return Some(format!("blob {blob} has k = {}, not {k:?}", row.k.0));
                 }
             }

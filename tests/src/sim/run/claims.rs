@@ -84,7 +84,7 @@ impl Simulation {
                 self.cluster.start(at);
             }
         }
-        self.note(format!("{object} depends on {}, which is down", name(down)));
+        self.journal.note(format!("{object} depends on {}, which is down", name(down)));
         // The other invariants do not hold any more.
         let tick: Tick = |run| {
             run.cluster.tick();
@@ -135,7 +135,7 @@ impl Simulation {
             }
             let status = request.now_or_never().and_then(Result::ok).flatten();
             if status.as_ref().is_some_and(|status| agrees(self, status)) {
-                self.note(what.to_owned());
+                self.journal.note(what);
                 return Ok(());
             }
             if self.cluster.now_ms() > deadline {

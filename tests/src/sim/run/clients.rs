@@ -115,7 +115,7 @@ impl Simulation {
         if let Some(tier) = self.cluster.tier.clone() {
             self.await_end(MIGRATION, MIGRATED_WITHIN)?;
             self.cluster.net.set_distance(SOURCE, 0);
-            self.note(format!("the cache tier had {} hits", tier.hits()));
+            self.journal.note(format!("the cache tier had {} hits", tier.hits()));
         }
         let wanted = OPERATIONS_MIN.max(workload.operations() + 2 * self.cluster.plan[Setting::Clients]);
         self.until("operations resume", WHOLE_WITHIN, |_| workload.operations() >= wanted)?;
@@ -135,8 +135,8 @@ impl Simulation {
         let history = &finished.history;
         self.journal.count(OPERATIONS, history.operations() as u64);
         self.journal.count(ACKNOWLEDGED, (history.acknowledged() + self.archive.acknowledged()) as u64);
-        history.records.iter().for_each(|record| self.note(format!("{record:?}")));
-        history.versioned.iter().for_each(|record| self.note(format!("{record:?}")));
+        history.records.iter().for_each(|record| self.journal.note(format!("{record:?}")));
+        history.versioned.iter().for_each(|record| self.journal.note(format!("{record:?}")));
 
         let mut report = Report::of(history);
         report.and_answers(&finished.statuses, history.keys() as u64, &unread);

@@ -49,7 +49,7 @@ impl Simulation {
                 return Err(format!("sound: {}", found.join("; ")));
             }
         }
-        self.note("every data directory is intact".to_owned());
+        self.journal.note("every data directory is intact");
         Ok(())
     }
 

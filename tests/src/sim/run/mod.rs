@@ -76,12 +76,12 @@ impl Run {
 
 pub fn run(plan: &Plan) -> Run {
     let mut simulation = Simulation::new(plan);
-    simulation.note(plan.to_string());
+    simulation.journal.note(plan);
     simulation.partner = plan.has(Kind::Sites).then(|| Box::new(Partner::new(plan)));
 
     let violation = simulation.through().err();
     if let Some(violation) = &violation {
-        simulation.note(format!("VIOLATION: {violation}"));
+        simulation.journal.note(format!("VIOLATION: {violation}"));
     }
     simulation.add_up();
     let Entries { trace, figures, pairs, .. } = simulation.journal.take();
@@ -151,10 +151,6 @@ impl Simulation {
         self.journal.end(OPERATOR);
         self.custody = Custody::default();
         self.checkers = Checkers::default();
-    }
-
-    fn note(&self, event: String) {
-        self.journal.note(event);
     }
 
     /// Grows with each acknowledged write. Without an archive, any applied entry counts.
@@ -247,7 +243,7 @@ impl Simulation {
         if !done(self) {
             return Err(format!("liveness: timed out after {within} ms waiting until {what}: {:?}", self.complaints()));
         }
-        self.note(what.to_owned());
+        self.journal.note(what);
         Ok(())
     }
 

@@ -31,7 +31,7 @@ impl Simulation {
         restored.cluster.leapt_ms = self.cluster.leapt_ms + self.cluster.now_ms();
         restored.cluster.slow_down();
         restored.cluster.restore_from(backup.restore.clone());
-        self.note(format!("a backup is restored onto {words}"));
+        self.journal.note(format!("a backup is restored onto {words}"));
 
         let checked = restored.check_restore(self, backup, &mut rng);
         self.journal.absorb(&restored.journal, "restored");
@@ -103,7 +103,7 @@ impl Simulation {
                 }
             };
             self.journal.count(FAULTS, 1);
-            self.note(format!("{} has restored {files} files, and {fault}", name(at)));
+            self.journal.note(format!("{} has restored {files} files, and {fault}", name(at)));
 
             self.restore_for(rng.below(PAUSE_MAX_MS))?;
             self.cluster.net.heal();

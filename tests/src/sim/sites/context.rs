@@ -260,13 +260,13 @@ impl SitesContext {
         self.draw(100) < percent
     }
 
-    pub fn rng(&self, salt: &str) -> Rng {
-        self.site(SimSide::East).plan.rng(salt)
-    }
-
     /// The true time, in Unix milliseconds.
     pub fn now_ms(&self) -> u64 {
         self.site(SimSide::East).now_ms()
+    }
+
+    pub fn rng(&self, salt: &str) -> Rng {
+        self.site(SimSide::East).plan.rng(salt)
     }
 
     pub fn primary(&self) -> SimSide {

@@ -87,7 +87,7 @@ impl Simulation {
     fn throttle(&mut self, machines: impl IntoIterator<Item = usize>, speed: DiskSpeed) {
         let event = self.cluster.throttle(machines, speed);
         self.journal.count(FAULTS, 1);
-        self.note(event);
+        self.journal.note(event);
     }
 
     fn check_no_election(&self, before: &BTreeMap<GroupId, u64>) -> Result<(), String> {
@@ -111,7 +111,7 @@ impl Simulation {
         if found > 2 * usual + Duration::from_millis(100) {
             return Err(format!("usual latency: {comparison}"));
         }
-        self.note(comparison);
+        self.journal.note(comparison);
         Ok(())
     }
 }

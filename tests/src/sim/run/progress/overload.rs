@@ -50,7 +50,7 @@ impl Simulation {
     pub(super) fn overload(&mut self, load: &SimLoad) -> Result<(), String> {
         let plan = OverloadPlan::of(self.variant());
         let upload = LoadRequest::Put(plan.len);
-        self.note(format!("{plan:?}"));
+        self.journal.note(format!("{plan:?}"));
         self.throttle(0..self.cluster.machines.len(), plan.speed);
 
         let best_rate = self.closed_rate(load, upload, 2)?.max(self.closed_rate(load, upload, 8)?);
@@ -94,7 +94,7 @@ impl Simulation {
             return Err(format!("progress: {clients} clients have stored nothing"));
         }
         let rate = stored as f64 * 1000.0 / (self.cluster.now_ms() - began_ms) as f64;
-        self.note(format!("{clients} clients store {rate:.2} objects a second"));
+        self.journal.note(format!("{clients} clients store {rate:.2} objects a second"));
         Ok(rate)
     }
 
@@ -114,7 +114,7 @@ impl Simulation {
         if rate < RATE_KEPT * best_rate {
             return Err(format!("progress: {summary}"));
         }
-        self.note(summary);
+        self.journal.note(summary);
         Ok(())
     }
 

@@ -37,7 +37,7 @@ impl Simulation {
         if latency > Duration::from_secs(5) {
             return Err(format!("progress: a small PUT takes {latency:?}, which is more than five syncs"));
         }
-        self.note(format!("{} requests have succeeded, and a small PUT takes {latency:?}", samples.len()));
+        self.journal.note(format!("{} requests have succeeded, and a small PUT takes {latency:?}", samples.len()));
         Ok(())
     }
 
@@ -61,7 +61,7 @@ impl Simulation {
         }
         self.cluster.take_down(leader, u64::MAX);
         self.journal.count(FAULTS, 1);
-        self.note(format!("leader {} dies", name(leader)));
+        self.journal.note(format!("leader {} dies", name(leader)));
 
         let groups = self.cluster.terms();
         self.until("every group has a leader again", 2000 + 10 * sync_ms, |run| {
