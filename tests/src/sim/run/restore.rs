@@ -7,15 +7,15 @@ use super::{SCAN_WITHIN, Simulation, WHOLE_WITHIN};
 use crate::rng::Rng;
 use crate::sim::cluster::name;
 use crate::sim::handle::Handle;
-use crate::sim::journal::{FAULTS, SIMULATED_MS};
+use crate::sim::journal::{SIMULATED_MS, Stage};
 use crate::sim::operator::Backup;
 use crate::sim::plan::{Kind, Plan, Setting};
 
 /// The numbers of nodes and of replicas. Each survives the loss of one of three zones.
 const SHAPES: [(usize, u8); 5] = [(3, 3), (4, 3), (5, 3), (5, 5), (6, 6)];
-const FAULTS_MAX: u64 = 6;
-/// The longest time between two faults, and the longest outage, in milliseconds.
-const PAUSE_MAX_MS: u64 = 700;
+/// The faults of a restore onto several nodes, and how long they go on, in milliseconds.
+const FAULTS: &str = "kill power power partition burst=2 rest-ms=700 outage-ms=700";
+const FAULTS_MS: u64 = 4000;
 
 impl Simulation {
     pub(super) fn restore_elsewhere(&mut self, mut backup: Backup, number: usize) -> Result<(), String> {
@@ -26,7 +26,7 @@ impl Simulation {
 
         let erasure = if backup.restore.erasure.unwrap_or(self.cluster.erasure) { "erasure" } else { "" };
         let words = format!("nodes={nodes} peers={nodes} replicas={replicas} gateways=1 tick-ms=5 spacing=5 {erasure}");
-        let words = format!("{words} inline-max={}", plan[Setting::InlineMax]);
+        let words = format!("{words} inline-max={} {}", plan[Setting::InlineMax], if nodes > 1 { FAULTS } else { "" });
         let mut restored = Self::new(&Plan::draw(&words, "", rng.next_u64() >> 16)?);
         restored.cluster.leapt_ms = self.cluster.leapt_ms + self.cluster.now_ms();
         restored.cluster.slow_down();
@@ -41,8 +41,10 @@ impl Simulation {
 
     fn check_restore(&mut self, origin: &Self, backup: Backup, rng: &mut Rng) -> Result<(), String> {
         let nodes = self.cluster.machines.len();
-        self.disturb_restore(if nodes > 1 { FAULTS_MAX } else { 0 }, rng)?;
-        self.until("the restored cluster is ready", WHOLE_WITHIN, |run| run.cluster.is_ready())?;
+        self.disturb_restore(rng)?;
+        self.until("the restored cluster is ready", WHOLE_WITHIN, |run| {
+            run.adversary.is_idle() && run.cluster.is_ready()
+        })?;
         self.agreement()?;
         // A version ID is a position in a shard's log.
         for (group, shard) in self.custody.groups.iter().filter(|(group, _)| **group != GroupId::ROOT) {
@@ -67,70 +69,30 @@ impl Simulation {
         self.sound()
     }
 
-    /// Injects faults until the first node has its identity. At most one disk is lost.
-    fn disturb_restore(&mut self, faults: u64, rng: &mut Rng) -> Result<(), String> {
-        let nodes = self.cluster.machines.len();
-        let mut has_lost_a_disk = false;
-        for _ in 0..faults {
-            if !self.restore_for(rng.below(PAUSE_MAX_MS))? {
-                break;
+    /// Runs the restore until a node has an identity. Until then, nothing is committed, so only the contents of new files
+    /// are checked, and no burst waits for a write. At most one disk is lost.
+    fn disturb_restore(&mut self, rng: &mut Rng) -> Result<(), String> {
+        let nodes = self.cluster.machines.len() as u64;
+        let mut loss_ms = (nodes > 1).then(|| rng.below(FAULTS_MS / 2));
+        while self.cluster.machines.iter().all(|machine| machine.id.is_none()) && self.cluster.now_ms() < SCAN_WITHIN {
+            let now_ms = self.cluster.now_ms();
+            if loss_ms.take_if(|ms| *ms <= now_ms).is_some() {
+                let at = rng.below(nodes) as usize;
+                self.journal.note(format!(
+                    "{} has restored {} files, and loses its disk",
+                    name(at),
+                    self.cluster.blob_files(at).len()
+                ));
+                self.cluster.take_down(at, rng.below(700));
+                self.cluster.wipe(at);
             }
 
-            let at = rng.below(nodes as u64) as usize;
-            let files = self.cluster.blob_files(at).len();
-            let fault = match rng.below(5) {
-                0 => {
-                    self.cluster.kill(at);
-                    "is killed"
-                }
-                1 => {
-                    (0..nodes).for_each(|at| self.cluster.cut_power(at, true, rng));
-                    "loses its power with all others"
-                }
-                2 => {
-                    (0..nodes).for_each(|other| self.cluster.net.cut(&name(at), &name(other)));
-                    "is cut off"
-                }
-                3 if !has_lost_a_disk => {
-                    has_lost_a_disk = true;
-                    self.cluster.kill(at);
-                    self.cluster.wipe(at);
-                    "loses its disk"
-                }
-                _ => {
-                    self.cluster.cut_power(at, false, rng);
-                    "loses its power"
-                }
-            };
-            self.journal.count(FAULTS, 1);
-            self.journal.note(format!("{} has restored {files} files, and {fault}", name(at)));
-
-            self.restore_for(rng.below(PAUSE_MAX_MS))?;
-            self.cluster.net.heal();
-            for at in 0..nodes {
-                if !self.cluster.machines[at].host.runs() {
-                    self.cluster.start(at);
-                }
-            }
-        }
-        while self.cluster.now_ms() < SCAN_WITHIN && self.restore_for(PAUSE_MAX_MS)? {}
-        Ok(())
-    }
-
-    /// Runs the restore, and returns `false` as soon as a node has an identity. Until then, nothing is committed, so only
-    /// the contents of new files are checked.
-    fn restore_for(&mut self, ms: u64) -> Result<bool, String> {
-        let end = self.cluster.now_ms() + ms;
-        while self.cluster.machines.iter().all(|machine| machine.id.is_none()) {
-            if self.cluster.now_ms() >= end {
-                return Ok(true);
-            }
+            self.journal.advance(if now_ms < FAULTS_MS { Stage::Faults } else { Stage::Calm });
+            self.act(now_ms)?;
             self.cluster.tick();
             self.custody.uploads.check(&self.cluster)?;
-            if let Some(why) = self.cluster.machines.iter().find_map(|machine| machine.died.lock().clone()) {
-                return Err(format!("liveness: a node has exited during the restore: {why}"));
-            }
         }
-        Ok(false)
+        self.journal.advance(Stage::Calm);
+        Ok(())
     }
 }
