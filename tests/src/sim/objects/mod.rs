@@ -17,13 +17,13 @@ use holdfast_wire::bucket::Bucket;
 use http::Method;
 use tokio::time::sleep;
 
-pub use self::bucket::key_provider;
-use self::bucket::{BUCKET, Connection, OUTSIDER, keys_of, request};
+pub use self::bucket::{BUCKET, key_provider};
+use self::bucket::{Connection, OUTSIDER, keys_of, request};
 use self::model::{Content, KeyModel, LAG_MS, LEAD_MS, Start, Version, may_have_expired};
 use super::cluster::keys;
 use super::handle::Handle;
 use super::journal::{Journal, PREPARATION, Stage};
-use super::plan::{Kind, Plan};
+use super::plan::{Kind, Plan, Setting};
 use super::retry::call;
 use crate::client::raw::Call;
 use crate::rng::Rng;
@@ -31,7 +31,7 @@ use crate::rng::Rng;
 /// The number of keys that are in use at a time.
 const LIVE_KEYS: usize = 6;
 
-/// What the client has left behind, for the checks of backups.
+/// What the client has left behind, for the checks of backups and of the standby.
 pub struct Ledger {
     plan: Arc<Plan>,
     prepared_ms: u64,
@@ -57,6 +57,10 @@ struct Client {
     quota_refusals: u64,
     /// The lengths of the bodies that the quota has admitted since the last rewind, which may exceed it.
     admitted: BTreeMap<u64, u64>,
+}
+
+pub fn is_used(plan: &Plan) -> bool {
+    plan[Setting::Clients] > 0 && !plan.kinds(Kind::is_object_feature).is_empty()
 }
 
 /// Prepares the bucket, changes it until the clients finish, then reads every key whose state is known.
@@ -96,21 +100,21 @@ pub async fn run(handle: Handle) -> Result<(), String> {
 }
 
 impl Ledger {
-    /// Checks a cluster that was restored from a backup, which was taken within `span_ms` by the true time.
-    pub async fn check_restored(&self, restored: &Handle, span_ms: Range<u64>) -> Result<(), String> {
+    /// Checks a copy of the bucket in another cluster, which was made within `span_ms` by the true time.
+    pub async fn check_copy(&self, invariant: &str, copy: &Handle, span_ms: Range<u64>) -> Result<(), String> {
         let has_bucket = self.prepared_ms <= span_ms.start;
         let is_known = |model: &KeyModel| has_bucket && model.abandoned_ms.is_none_or(|ms| ms > span_ms.end);
 
-        let mut root = Connection::new(restored, keys());
+        let mut root = Connection::new(copy, keys());
         for (key, model) in self.keys.iter().filter(|(_, model)| is_known(model)) {
             let expected = model.since(span_ms.start, |start| start.true_ms <= span_ms.end);
             let read = root.read(&self.plan, request(Method::GET, key)).await;
-            let found = read.map_err(|problem| format!("restored: {key} {problem}"))?;
+            let found = read.map_err(|problem| format!("{invariant}: {key} {problem}"))?;
 
-            // A restore pauses expiry.
+            // A copy expires nothing by itself.
             let is_expired = found.is_none() && expected.iter().any(|content| may_have_expired(*content, span_ms.end));
             if !is_expired && !expected.iter().any(|content| content.map(|it| it.number) == found) {
-                return Err(format!("restored: {key} has body {found:?}, but had {expected:?} in {span_ms:?}"));
+                return Err(format!("{invariant}: {key} has body {found:?}, but had {expected:?} in {span_ms:?}"));
             }
         }
         Ok(())

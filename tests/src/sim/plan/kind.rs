@@ -143,6 +143,11 @@ impl Kind {
         (Self::Grow..Self::Split).contains(&self)
     }
 
+    /// Whether the client of `objects` uses it.
+    pub fn is_object_feature(self) -> bool {
+        (Self::Versions..=Self::Tenants).contains(&self)
+    }
+
     /// The faults, jobs and features, of which every pair should meet.
     pub fn paired() -> impl Iterator<Item = Self> + Clone {
         Self::value_variants().iter().copied().filter(|kind| *kind < Self::Large)

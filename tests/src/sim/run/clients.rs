@@ -29,17 +29,6 @@ const MIGRATED_WITHIN: u64 = 90_000;
 const DELIVERED_WITHIN: u64 = 150_000;
 /// The checks of a shorter history may be inconclusive.
 const OPERATIONS_MIN: u64 = 40;
-/// The features that the client of [`objects`] uses.
-const OBJECT_FEATURES: [Kind; 8] = [
-    Kind::Versions,
-    Kind::Locks,
-    Kind::Undelete,
-    Kind::Rewind,
-    Kind::Encryption,
-    Kind::Lifecycle,
-    Kind::Quota,
-    Kind::Tenants,
-];
 
 impl Simulation {
     pub(super) fn start_clients(&mut self, handle: &Handle) -> Result<Workload, String> {
@@ -76,7 +65,7 @@ impl Simulation {
         }
 
         self.cluster.slow_down();
-        if plan.has_any(&OBJECT_FEATURES) {
+        if objects::is_used(plan) {
             self.start(OBJECTS, objects::run(handle.clone()))?;
         }
         if plan.has(Kind::Erasure) && !plan.has(Kind::Recode) {

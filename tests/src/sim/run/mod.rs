@@ -30,7 +30,7 @@ use super::objects::Ledger;
 use super::operator::{self, Backups};
 use super::pending::PendingChecker;
 use super::plan::{Kind, Plan, Setting};
-use super::sites::Partner;
+use super::sites::{FINISHED_WITHIN, Partner, SCRIPT};
 use super::status::StatusChecker;
 
 /// The interval between durability checks, in milliseconds.
@@ -248,7 +248,7 @@ impl Simulation {
     }
 
     /// Runs `work` on the clients' host.
-    fn on_clients<T: Send + 'static>(
+    pub fn on_clients<T: Send + 'static>(
         &mut self,
         what: &str,
         work: impl Future<Output = Result<T, String>> + Send + 'static,
@@ -320,13 +320,14 @@ impl Simulation {
             let before = self.progress();
             self.until("writes are acknowledged again", SERVES_WITHIN, |run| run.progress() > before)?;
         }
-        Partner::finish(self)?;
+        self.await_end(SCRIPT, FINISHED_WITHIN)?;
         self.recover()?;
 
         if let Some(workload) = workload {
             self.finish_clients(workload)?;
             self.survive_as_claimed(&handle)?;
         }
+        Partner::finish(self, &handle)?;
         let backups = std::mem::take(&mut self.backups.lock().succeeded);
         self.agreement()?;
         if self.operator.is_some() {

@@ -64,7 +64,7 @@ impl Simulation {
             let handle = connect.await;
             archive.read_first(backup.archived, &handle).await?;
             let Some(ledger) = ledger else { return Ok(()) };
-            ledger.check_restored(&handle, backup.span_ms).await
+            ledger.check_copy("restored", &handle, backup.span_ms).await
         })?;
         self.sound()
     }

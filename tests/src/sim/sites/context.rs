@@ -79,7 +79,7 @@ pub struct SiteHandle {
 }
 
 impl SiteHandle {
-    fn new(handle: Handle) -> Arc<Self> {
+    pub fn new(handle: Handle) -> Arc<Self> {
         let Handle { router, admin, .. } = &handle;
         let seams = &admin.seams;
         let remotes = RemoteRegistry::new(Arc::new(router.clone()), &ClusterSecret::new(SECRET), remote_shared(seams));

@@ -25,18 +25,21 @@ mod writer;
 
 use std::time::Duration;
 
-use self::context::SitesContext;
+use self::context::{SiteHandle, SitesContext};
+use self::model::FOLLOWS;
 use super::handle::Handle;
 use super::host::Host;
 use super::journal::Stage;
+use super::objects;
 use super::plan::{Plan, Setting};
+use super::retry::persist;
 use super::run::{FORMED_WITHIN, Simulation};
 
 /// The subject of the operator's script in the journal.
-const SCRIPT: &str = "the script";
+pub const SCRIPT: &str = "the script";
 /// After the last fault the script must end within this long, in milliseconds. Each of its acts may wait for a lease to
 /// expire, and for a probe of the other site.
-const FINISHED_WITHIN: u64 = 240_000;
+pub const FINISHED_WITHIN: u64 = 240_000;
 /// The words that make the plan of the second site from that of the first, whose leaps it follows.
 const WEST: &str =
     "no-@buckets no-leap no-backup no-restore no-grow no-turnover no-probes clients=0 replicas=3 shards=1";
@@ -76,12 +79,19 @@ impl Partner {
         Ok(())
     }
 
-    /// Waits for the end of the script, and then runs the final checks of the second site.
-    pub fn finish(east: &mut Simulation) -> Result<(), String> {
-        east.await_end(SCRIPT, FINISHED_WITHIN)?;
-        let Some(Self { mut west, .. }) = east.partner.take().map(|partner| *partner) else { return Ok(()) };
-        west.journal.advance(Stage::Calm);
+    /// Runs the final checks of the second site, once the clients have ended.
+    pub fn finish(east: &mut Simulation, handle: &Handle) -> Result<(), String> {
+        if let Some((partner, ledger)) = east.partner.as_ref().zip(east.ledger.clone()) {
+            let standby = Handle::connect(&partner.west.cluster);
+            let primary = SiteHandle::new(handle.clone());
+            east.on_clients("the bucket with features is replicated", async move {
+                persist(|| async { primary.has_sent(&*primary.bucket(objects::BUCKET).await?).await }).await;
+                let now_ms = primary.now_ms();
+                ledger.check_copy(FOLLOWS, &standby.await, now_ms..now_ms).await
+            })?;
+        }
 
+        let Some(Self { mut west, .. }) = east.partner.take().map(|partner| *partner) else { return Ok(()) };
         let checked = west.recover().and_then(|()| west.agreement()).and_then(|()| west.sound());
         east.journal.absorb(&west.journal, "West");
         checked.map_err(|violation| format!("{violation} (West)"))

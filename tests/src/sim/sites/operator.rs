@@ -38,14 +38,16 @@ impl SitesContext {
         for side in SimSide::BOTH {
             self.connect_to_other(side).await;
         }
-        let other = RemoteBucket { remote: East.remote().to_owned(), bucket: East.bucket().to_owned() };
-        let link = ReplicationLink { key: keys().access, ..ReplicationLink::new(SiteRole::Standby, other, 0) };
-        for (side, documents) in [(East, Vec::new()), (West, vec![(Document::Link, link.to_string())])] {
-            let site = self.site(side);
-            self.until("create the bucket", || {
-                site.create_bucket(side.bucket(), &link.key, (false, documents.clone()))
-            })
-            .await;
+        for [source, standby] in &self.plan.pairs {
+            let other = RemoteBucket { remote: East.remote().to_owned(), bucket: source.to_string() };
+            let link = ReplicationLink { key: keys().access, ..ReplicationLink::new(SiteRole::Standby, other, 0) };
+            for (side, name, documents) in
+                [(East, source, vec![]), (West, standby, vec![(Document::Link, link.to_string())])]
+            {
+                let site = self.site(side);
+                self.until("create the bucket", || site.create_bucket(name, &link.key, (false, documents.clone())))
+                    .await;
+            }
         }
         self.with_log(|log| log.close(West));
         writer.fill().await;
@@ -65,8 +67,9 @@ impl SitesContext {
     }
 
     pub(super) async fn connect_to_other(&self, side: SimSide) {
-        let buckets = Some(format!("{}={}", side.bucket(), side.other().bucket()));
-        self.add_remote(side, RemoteSpec { buckets, ..remote_spec(format!("http://{RELAY_ADDRESS}"), keys()) }).await;
+        let pairs = self.plan.pairs.iter().map(|names| [names[side as usize], names[side.other() as usize]].join("="));
+        let buckets = Some(pairs.collect::<Vec<_>>().join(","));
+        self.add_remote(side, RemoteSpec { buckets, ..remote_spec(format!("https://{RELAY_ADDRESS}"), keys()) }).await;
     }
 
     async fn follow_script(&self) -> Result<(), String> {
@@ -95,12 +98,17 @@ impl SitesContext {
     }
 
     async fn start(&self) {
-        let start = || async {
-            let (site, rules) = (self.site(East), ReplicationRules::everything(West.bucket()));
-            let bucket = site.bucket(East.bucket()).await?;
-            site.replicator.start(&bucket, rules, Some(West.remote()), false).await.map_err(text)
-        };
-        self.until("start replication", start).await;
+        let site = self.site(East);
+        for [source, standby] in self.plan.pairs.iter().rev() {
+            let start = || async {
+                let rules = ReplicationRules::everything(standby);
+                site.replicator
+                    .start(&*site.bucket(source).await?, rules, Some(West.remote()), false)
+                    .await
+                    .map_err(text)
+            };
+            self.until("start replication", start).await;
+        }
         // The first keys are older than the link, and no pass has sent them yet.
         let mut clients = SimSide::BOTH.map(|side| self.client(side, 0));
         for key in (0..5).rev() {

@@ -4,6 +4,7 @@ use holdfast_wire::configuration::Versioning;
 use holdfast_wire::id::BucketName;
 
 use crate::sim::handle::bucket_name;
+use crate::sim::objects;
 use crate::sim::plan::{Kind, Plan, Setting};
 
 /// One of the two sites. East is the first primary.
@@ -63,6 +64,8 @@ pub struct SitesPlan {
     pub acts: Vec<SitesAct>,
     /// Whether the whole sites are paired, and not two buckets.
     pub is_whole: bool,
+    /// The names of each paired bucket in the east and in the west. Only the first changes its role.
+    pub pairs: Vec<[&'static str; 2]>,
 }
 
 impl SitesPlan {
@@ -87,6 +90,8 @@ impl SitesPlan {
             &[(Lifecycle, 40), (Verify, 30), (Switch, 100), (Lifecycle, 40), (Verify, 30), (Switch, 70)]
         };
         let acts = script.iter().filter(|(_, percent)| rng.percent(*percent)).map(|(act, _)| *act).collect();
-        Self { versioning, acts, is_whole: plan.has(Kind::WholeSite) }
+        let mut pairs = vec![SimSide::BOTH.map(SimSide::bucket)];
+        pairs.extend(objects::is_used(plan).then_some([objects::BUCKET; 2]));
+        Self { versioning, acts, pairs, is_whole: plan.has(Kind::WholeSite) }
     }
 }
