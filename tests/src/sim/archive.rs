@@ -213,8 +213,8 @@ impl Archive {
     }
 }
 
-/// Sends a whole body to the shard's leader, once, as the gateway in its process does. The clients' host has no replica,
-/// so its router would send the fragments itself.
+/// Sends a whole body to the shard's leader, once, as the gateway in its process does. The clients' host has no
+/// replica, so its router would send the fragments itself.
 async fn upload_through_leader(router: &Router, bucket: &Bucket, number: u64, body: Body) -> Option<UploadedBlob> {
     let view = router.membership().view();
     let group = view.shard_of(placement::hash(bucket.id, bucket.placement, &key(number)))?;

@@ -68,7 +68,8 @@ impl MigrationOperator {
     }
 
     async fn migrate(&self, bucket: &str, mut rng: Rng) {
-        let (admin, start) = (&self.handle.admin, Default::default());
+        let admin = &self.handle.admin;
+        let start = Default::default();
         sleep(Duration::from_millis(rng.below(1500))).await;
         if rng.percent(30) {
             persist(|| migration::start(admin, bucket, &start)).await;

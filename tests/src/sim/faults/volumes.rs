@@ -107,8 +107,8 @@ impl Strike<'_, '_> {
         Some(Fault::new(format!("{} loses its disk and is down for {} ms", name(at), self.outage_ms), self.outage_ms))
     }
 
-    /// Flips a bit of the log that has certainly been synced. When the node reports that, the operator gives it an empty
-    /// disk.
+    /// Flips a bit of the log that has certainly been synced. When the node reports that, the operator gives it an
+    /// empty disk.
     pub(super) fn rot_log(&mut self) -> Option<Fault> {
         let at = self.expendable()?;
         let cluster = &mut *self.site.cluster;

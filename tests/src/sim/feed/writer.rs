@@ -110,7 +110,7 @@ impl Writer<'_> {
             Ok(SimOutcome::Refused | SimOutcome::NotSent) => {}
             Ok(SimOutcome::Unknown) | Err(_) => {
                 history.unknown = write;
-                self.feed.handle.journal.report(outcome.map(drop));
+                self.feed.handle.journal.report(outcome.map(drop).map_err(|violation| format!("{violation}: {key}")));
                 return false;
             }
         }

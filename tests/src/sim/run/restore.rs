@@ -7,14 +7,14 @@ use super::{SCAN_WITHIN, Simulation, WHOLE_WITHIN};
 use crate::rng::Rng;
 use crate::sim::cluster::name;
 use crate::sim::handle::Handle;
-use crate::sim::journal::{SIMULATED_MS, Stage};
+use crate::sim::journal::{FAULTS, SIMULATED_MS, Stage};
 use crate::sim::operator::Backup;
 use crate::sim::plan::{Kind, Plan, Setting};
 
 /// The numbers of nodes and of replicas. Each survives the loss of one of three zones.
 const SHAPES: [(usize, u8); 5] = [(3, 3), (4, 3), (5, 3), (5, 5), (6, 6)];
 /// The faults of a restore onto several nodes, and how long they go on, in milliseconds.
-const FAULTS: &str = "kill power power partition burst=2 rest-ms=700 outage-ms=700";
+const FAULT_WORDS: &str = "kill power power partition burst=2 rest-ms=700 outage-ms=700";
 const FAULTS_MS: u64 = 4000;
 
 impl Simulation {
@@ -26,7 +26,8 @@ impl Simulation {
 
         let erasure = if backup.restore.erasure.unwrap_or(self.cluster.erasure) { "erasure" } else { "" };
         let words = format!("nodes={nodes} peers={nodes} replicas={replicas} gateways=1 tick-ms=5 spacing=5 {erasure}");
-        let words = format!("{words} inline-max={} {}", plan[Setting::InlineMax], if nodes > 1 { FAULTS } else { "" });
+        let faults = if nodes > 1 { FAULT_WORDS } else { "" };
+        let words = format!("{words} inline-max={} {faults}", plan[Setting::InlineMax]);
         let mut restored = Self::new(&Plan::draw(&words, "", rng.next_u64() >> 16)?);
         restored.cluster.leapt_ms = self.cluster.leapt_ms + self.cluster.now_ms();
         restored.cluster.slow_down();
@@ -69,8 +70,8 @@ impl Simulation {
         self.sound()
     }
 
-    /// Runs the restore until a node has an identity. Until then, nothing is committed, so only the contents of new files
-    /// are checked, and no burst waits for a write. At most one disk is lost.
+    /// Runs the restore until a node has an identity. Until then, nothing is committed, so only the contents of new
+    /// files are checked, and no burst waits for a write. At most one disk is lost.
     fn disturb_restore(&mut self, rng: &mut Rng) -> Result<(), String> {
         let nodes = self.cluster.machines.len() as u64;
         let mut loss_ms = (nodes > 1).then(|| rng.below(FAULTS_MS / 2));
@@ -85,6 +86,7 @@ impl Simulation {
                 ));
                 self.cluster.take_down(at, rng.below(700));
                 self.cluster.wipe(at);
+                self.journal.count(FAULTS, 1);
             }
 
             self.journal.advance(if now_ms < FAULTS_MS { Stage::Faults } else { Stage::Calm });

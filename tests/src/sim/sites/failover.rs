@@ -24,7 +24,9 @@ const KEPT: &str = "left-behind";
 
 impl SitesContext {
     pub(super) async fn force(&self) -> Result<(), String> {
-        let (old, new, severed) = (self.primary(), self.primary().other(), self.percent(75));
+        let old = self.primary();
+        let new = old.other();
+        let severed = self.percent(75);
         self.with_log(|log| log.severed = severed);
         self.rest(200, 1500).await;
         // This is the time that `promote` tells the operator.
@@ -109,7 +111,8 @@ impl SitesContext {
         if demotion.outcome == DemotionOutcome::Diverged {
             return Ok(demotion.named);
         }
-        let (link, other) = (self.bucket(side).await?.1, self.site(side.other()).router.cluster());
+        let link = self.bucket(side).await?.1;
+        let other = self.site(side.other()).router.cluster();
         if link.role != SiteRole::Standby || link.partner.map(|partner| partner.cluster) != other {
             return Err(format!("{:?}, but its link is {link}", demotion.outcome));
         }

@@ -15,7 +15,8 @@ use crate::sim::journal::OPERATIONS;
 impl SitesContext {
     /// Reads keys at the primary and then at the standby, for ever.
     pub async fn keep_reading(&self) {
-        let (mut clients, mut rng) = (SimSide::BOTH.map(|side| self.client(side, 1)), self.rng("reader"));
+        let mut clients = SimSide::BOTH.map(|side| self.client(side, 1));
+        let mut rng = self.rng("reader");
         loop {
             self.think(rng.below(500)).await;
             let (recent, count) = self.with_log(|log| (log.recent, log.model.key_count()));

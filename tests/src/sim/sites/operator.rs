@@ -128,13 +128,15 @@ impl SitesContext {
     }
 
     async fn switch(&self) -> Result<(), String> {
-        let (old, new) = (self.primary(), self.primary().other());
+        let old = self.primary();
+        let new = old.other();
         if self.percent(30) && self.site(new).replicator.promote(&new.bucket_name(), false).await.is_ok() {
             return Err(format!("one writer: {new:?} was promoted without force while {old:?} was the primary"));
         }
         let demote = || async {
             let demotion = self.site(old).replicator.demote(&old.bucket_name(), OnDivergence::Report).await;
-            let (outcome, role) = (demotion.map_err(text)?.outcome, self.bucket(old).await?.1.role);
+            let outcome = demotion.map_err(text)?.outcome;
+            let role = self.bucket(old).await?.1.role;
             (role == SiteRole::Standby).then_some(()).ok_or_else(|| format!("{outcome:?}, but its role is {role}"))
         };
         self.until(&format!("demote {old:?}"), demote).await;

@@ -18,7 +18,8 @@ use crate::sim::journal::Stage;
 
 impl SitesContext {
     pub(super) async fn recover(&self, method: RecoveryMethod) -> Result<(), String> {
-        let (lost, other) = (self.primary(), self.primary().other());
+        let lost = self.primary();
+        let other = lost.other();
         let site = self.site(lost);
         let config = NodeConfig { replicas: 1, ..site.with_run(|run| run.cluster.node_config(0)).await };
         let volume = match method {
@@ -72,7 +73,8 @@ async fn salvage(site: &Handle, config: NodeConfig) -> Result<Volume, String> {
         (cluster.machines[0].copy_volume(), others.collect::<Vec<_>>(), first_may_lag(cluster))
     });
     let (volume, others, lose_coded) = copied.await;
-    let (files, engine) = (Arc::new(volume.disk.process()), Arc::new(volume.engine.clone()));
+    let files = Arc::new(volume.disk.process());
+    let engine = Arc::new(volume.engine.clone());
     let data = config.data.clone();
     let salvaged = async {
         let mut salvage = Salvage::open(config, &site.admin.seams, files, engine).await?;
@@ -95,7 +97,8 @@ fn first_may_lag(cluster: &Cluster) -> bool {
 
 /// Takes a backup, and restores it to a new volume.
 async fn restore(site: &Handle, config: NodeConfig) -> Result<Volume, String> {
-    let (cluster, seams) = (&site.admin.cluster, &site.admin.seams);
+    let cluster = &site.admin.cluster;
+    let seams = &site.admin.seams;
     let volume = Volume::new(seams.random.next_u64(), seams.clock.clone());
     config.blobs.iter().for_each(|blobs| volume.disk.mount_empty(blobs));
     let (files, engine) = (Arc::new(volume.disk.process()), Arc::new(volume.engine.clone()));

@@ -15,7 +15,8 @@ const LATER_WRITES: usize = 25;
 
 impl SitesContext {
     pub(super) async fn roll_back(&self) -> Result<(), String> {
-        let (old, ahead) = (self.primary(), self.primary().other());
+        let old = self.primary();
+        let ahead = old.other();
         // The model's keys rest, so that both histories agree on them.
         let paused = self.writing.write().await;
         self.converge(false).await?;

@@ -88,7 +88,8 @@ impl WholeSiteOperator {
     }
 
     async fn recreate_user(&self, side: SimSide) -> Result<(), String> {
-        let (site, user) = (self.context.site(side), USERS[self.context.draw(2) as usize]);
+        let site = self.context.site(side);
+        let user = USERS[self.context.draw(2) as usize];
         let removal = |now: &Identities| {
             let changes = [records::mark_removed(now, user), vec![IdentityChange::User(user.to_owned(), None)]];
             Ok(if now.users.contains_key(user) { changes.concat() } else { Vec::new() })
@@ -99,7 +100,8 @@ impl WholeSiteOperator {
 
     /// The new bucket has Object Lock unless the old one had it, which no change could have brought about.
     async fn recreate_bucket(&self, side: SimSide) -> Result<(), String> {
-        let (site, name) = (self.context.site(side), BUCKETS[self.context.draw(2) as usize]);
+        let site = self.context.site(side);
+        let name = BUCKETS[self.context.draw(2) as usize];
         let was_locked = match site.router.bucket_now(&bucket_name(name)).await {
             Ok(bucket) => {
                 site.router.delete_bucket(bucket.name.clone()).await.map_err(text)?;
