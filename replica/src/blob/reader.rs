@@ -113,7 +113,7 @@ impl StoredBlob {
         let mut permit = None;
         if let Some((file, file_len)) = open_cached(shared, group, id) {
             // The start is tried first, because a miss in the footer would make the kernel read that first.
-            if expected.justifies_one_pass(file_len) && file.read_cached_at(&mut [0], 0).is_err() {
+            if expected.justifies_one_pass(file_len) && !file.is_start_cached() {
                 permit = shared.read_budget.try_take(file_len);
             }
             if permit.is_some() {

@@ -200,6 +200,10 @@ pub trait File: Send + Sync {
     fn read_cached_at(&self, _buffer: &mut [u8], _offset: u64) -> io::Result<()> {
         Err(io::ErrorKind::WouldBlock.into())
     }
+    /// Whether the first byte is in the page cache. Where the system permits it, a miss starts no read.
+    fn is_start_cached(&self) -> bool {
+        self.read_cached_at(&mut [0], 0).is_ok()
+    }
     /// Like [`read_exact_at`](Self::read_exact_at), but reads the device. It saves a copy if memory, offset and length
     /// are multiples of [`ALIGNED`]. Must not run concurrently with any other use of this file handle.
     ///

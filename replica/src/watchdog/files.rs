@@ -182,6 +182,10 @@ impl File for WatchedFile {
         self.inner.read_cached_at(buffer, offset)
     }
 
+    fn is_start_cached(&self) -> bool {
+        self.inner.is_start_cached()
+    }
+
     fn read_direct_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
         self.disk.read(buffer.len(), || self.inner.read_direct_at(buffer, offset))
     }

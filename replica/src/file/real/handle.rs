@@ -27,6 +27,29 @@ fn sync_file_range(file: &fs::File, offset: u64, len: u64, flags: libc::c_uint) 
     }
 }
 
+/// Whether the file's first page is in the page cache. A read that must not wait would tell that too, but its miss costs
+/// a request to the device for a few pages.
+#[cfg(target_os = "linux")]
+fn is_first_page_resident(file: &fs::File) -> io::Result<bool> {
+    use std::os::fd::AsRawFd;
+    // SAFETY: the system chooses the address, and the mapping permits no access.
+    let page = unsafe { libc::mmap(std::ptr::null_mut(), 1, libc::PROT_NONE, libc::MAP_SHARED, file.as_raw_fd(), 0) };
+    if page == libc::MAP_FAILED {
+        return Err(io::Error::last_os_error());
+    }
+
+    let mut state = 0;
+    // SAFETY: the call writes one byte for the one page.
+    let resident = match unsafe { libc::mincore(page, 1, &raw mut state) } {
+        0 => Ok(state & 1 == 1),
+        _ => Err(io::Error::last_os_error()),
+    };
+
+    // SAFETY: nothing refers to the mapping.
+    unsafe { libc::munmap(page, 1) };
+    resident
+}
+
 /// For a call that only prepares a sync. Some sandboxes lack it, such as gVisor, and the sync then does all the work.
 #[cfg(target_os = "linux")]
 fn unsupported_is_fine(result: io::Result<()>) -> io::Result<()> {
@@ -57,6 +80,11 @@ impl File for fs::File {
             ALWAYS_WAITS.get_or_init(|| ());
         }
         if read? == buffer.len() { Ok(()) } else { Err(io::ErrorKind::WouldBlock.into()) }
+    }
+
+    #[cfg(target_os = "linux")]
+    fn is_start_cached(&self) -> bool {
+        is_first_page_resident(self).unwrap_or_else(|_| self.read_cached_at(&mut [0], 0).is_ok())
     }
 
     #[cfg(target_os = "linux")]
