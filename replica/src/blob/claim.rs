@@ -125,7 +125,7 @@ impl BlobClaim {
             return Err(BlobError::Source(CallError::Aborted));
         }
         let job = DiskJob::finish(left.len(), staged.is_made());
-        commit(&self.shared, job, right, move || staged.write_last(left, &[])).await
+        commit(&self.shared, job, right, move |mode| staged.write_last(left, &[], mode)).await
     }
 
     fn trailer(&self, len: u64, created_ms: u64) -> BlobTrailer {
@@ -170,13 +170,13 @@ impl BlobClaim {
 
         let mut file = job.await?;
         let step = DiskJob::finish(file.left.len() + batch.len() * BLOCK, file.staged.is_made());
-        let write_last = move || {
+        let write_last = move |mode| {
             file.encode(&batch)?;
             let footer = file.encoder.footer()?;
             if expected.is_some_and(|expected| expected.bytes() != footer) {
                 return Err(plan.differs());
             }
-            file.staged.write_last(file.left, &footer)
+            file.staged.write_last(file.left, &footer, mode)
         };
         commit(&self.shared, step, right, write_last).await
     }

@@ -41,6 +41,15 @@ pub(super) enum StagingPurpose {
     Fragment,
 }
 
+/// How the last data of a file reaches the device.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum LastWriteMode {
+    /// Saves CPU time. The footer needs a second request.
+    Direct,
+    /// Saves a request, because the data is written back together with the footer.
+    Cached,
+}
+
 /// A file in the staging directory, created on the first write. It is removed if dropped unfinished.
 pub(super) struct StagedFile {
     shared: Arc<BlobStoreShared>,
@@ -150,14 +159,16 @@ impl StagedFile {
     }
 
     /// Writes the remaining data and the footer. The file is then ready for its [commit](super::commit).
-    pub fn write_last(mut self, left: BufferBatch, footer: &[u8]) -> Result<Self, BlobError> {
+    pub fn write_last(mut self, left: BufferBatch, footer: &[u8], mode: LastWriteMode) -> Result<Self, BlobError> {
         let file = self.file()?;
         let final_len = self.len + (left.len() + footer.len()) as u64;
+        let is_direct = mode == LastWriteMode::Direct && left.len() >= DIRECT_FROM;
+
         // The file system itself keeps a file together that takes one write through the page cache.
-        if self.len > 0 || left.len() >= DIRECT_FROM {
+        if self.len > 0 || is_direct {
             self.reserve(&*file, final_len);
         }
-        self.write_end(&*file, left, footer).map_err(unwritten)?;
+        self.write_end(&*file, left, footer, is_direct).map_err(unwritten)?;
         self.len = final_len;
 
         if self.reserved > final_len {
@@ -241,8 +252,8 @@ impl StagedFile {
         Ok(())
     }
 
-    fn write_end(&self, file: &dyn File, left: BufferBatch, footer: &[u8]) -> io::Result<()> {
-        let direct = if left.len() < DIRECT_FROM { 0 } else { left.len() - left.len() % ALIGNED };
+    fn write_end(&self, file: &dyn File, left: BufferBatch, footer: &[u8], is_direct: bool) -> io::Result<()> {
+        let direct = if is_direct { left.len() - left.len() % ALIGNED } else { 0 };
         if direct > 0 {
             file.write_runs_at(&left.slices(0..direct), self.len)?;
         }

@@ -284,7 +284,7 @@ impl CompleteBlob {
         let shared = claim.shared.clone();
         let job = DiskJob::finish(batch.len(), staged.is_made());
         let len = footer.trailer().len;
-        commit(&shared, job, claim, move || staged.write_last(batch, footer.bytes())).await?;
+        commit(&shared, job, claim, move |mode| staged.write_last(batch, footer.bytes(), mode)).await?;
         Ok(len)
     }
 

@@ -20,7 +20,7 @@ use tokio::time::Instant;
 use super::{CommitTurn, PendingFile, end_group};
 use crate::blob::error::BlobError;
 use crate::blob::queue::QueuedLanes;
-use crate::blob::staged::{StagedFile, sync_names};
+use crate::blob::staged::{LastWriteMode, StagedFile, sync_names};
 use crate::blob::store::BlobStoreShared;
 use crate::file::is_full;
 
@@ -70,7 +70,7 @@ pub(super) fn start(shared: Arc<BlobStoreShared>, files: Vec<PendingFile>) {
     let began = Instant::now();
     let write = |pending: PendingFile| {
         let PendingFile { write, claim, turn } = pending;
-        let file = write().and_then(|file| file.start_writeback().map(|()| file));
+        let file = write(LastWriteMode::Cached).and_then(|file| file.start_writeback().map(|()| file));
         GroupMember { file, claim, turn }
     };
 

@@ -21,12 +21,12 @@ use self::rule::GroupingRule;
 use super::error::BlobError;
 use super::queue::{DiskJob, DiskTurn};
 use super::refill_batch::wait_for_batch;
-use super::staged::StagedFile;
+use super::staged::{LastWriteMode, StagedFile};
 use super::store::BlobStoreShared;
 use crate::file::after_io;
 
 type CommitTurn = DiskTurn<Result<(), BlobError>>;
-type LastWrite = Box<dyn FnOnce() -> Result<StagedFile, BlobError> + Send>;
+type LastWrite = Box<dyn FnOnce(LastWriteMode) -> Result<StagedFile, BlobError> + Send>;
 
 /// The commits of one store.
 #[derive(Default)]
@@ -53,7 +53,7 @@ pub(super) async fn commit(
     shared: &Arc<BlobStoreShared>,
     job: DiskJob,
     claim: impl Send + 'static,
-    write: impl FnOnce() -> Result<StagedFile, BlobError> + Send + 'static,
+    write: impl FnOnce(LastWriteMode) -> Result<StagedFile, BlobError> + Send + 'static,
 ) -> Result<(), BlobError> {
     let write: LastWrite = Box::new(write);
     let claim: Box<dyn Send> = Box::new(claim);
@@ -87,7 +87,7 @@ fn start_single(shared: Arc<BlobStoreShared>, file: PendingFile, is_first: bool)
 
     turn.run(move || {
         let began = Instant::now();
-        let result = write().and_then(StagedFile::commit_alone);
+        let result = write(LastWriteMode::Direct).and_then(StagedFile::commit_alone);
         drop(claim);
 
         after_io(move || {

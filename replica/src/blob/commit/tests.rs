@@ -12,7 +12,8 @@ use tokio::time::Instant;
 
 use super::rule::GroupingRule;
 use crate::blob::lanes::begun;
-use crate::blob::tests::fixtures::{GROUP, bytes, read};
+use crate::blob::staged::DIRECT_FROM;
+use crate::blob::tests::fixtures::{GROUP, Rig, bytes, read};
 use crate::blob::{BlobError, BlobStore};
 use crate::file::{DiskHang, DiskSpeed, Files, IoFault, PowerCut, SimulatedFiles};
 
@@ -64,6 +65,19 @@ async fn a_group_syncs_each_file_and_each_directory_once() {
     disk.thaw();
     assert!(join_all(uploads).await.iter().all(Result::is_ok));
     assert_eq!(store.stats().syncs - before, BLOBS.len() as u64 + 3);
+}
+
+#[tokio::test]
+async fn a_group_writes_a_file_together_with_its_footer() {
+    let rig = Rig::new().await;
+    let data = bytes(2 * DIRECT_FROM, 1);
+    rig.store.0.commits.0.lock().rule = GroupingRule::grouping();
+
+    rig.put(BLOBS[0], &data).await;
+    let trace = std::mem::take(&mut *rig.faults.trace.lock());
+    let writes = trace.iter().filter(|(call, path)| *call == "write" && path.starts_with(rig.store.0.staging()));
+    assert_eq!(writes.count(), 1);
+    assert_eq!(read(&rig.store, BLOBS[0], 0..u64::MAX).await.unwrap(), data);
 }
 
 #[tokio::test(start_paused = true)]
