@@ -38,7 +38,7 @@ impl CodedStand {
 
 #[tokio::test(start_paused = true)]
 async fn a_rotten_fragment_counts_as_one_repair() {
-    let coded = CodedStand::coded(3).await;
+    let coded = CodedStand::coded(4).await;
     let host = coded.stand.cluster.host(2);
     let fetched_before = host.handler.custody.repair.fetched();
 
