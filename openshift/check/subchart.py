@@ -87,6 +87,17 @@ def renaming() -> None:
     must(("StatefulSet", "shop-s3") in objects_of(beside), "add a cluster beside that of another alias")
 
 
+def renaming_without_cluster() -> None:
+    guards = [render(values)["ConfigMap", "shop-fixed-name"] for values in ({}, {"fullnameOverride": "store"})]
+    must([one["data"] for one in guards] == [{"name": "shop"}, {"name": "store"}], "record the name under Argo CD")
+    must(all(one["immutable"] for one in guards), "make the recorded name immutable")
+    waves = [int(one["metadata"]["annotations"]["argocd.argoproj.io/sync-wave"]) for one in guards]
+    must(max(waves) < 0, "apply the recorded name before the pods")
+
+    twice = names(render_parent({"hot": {"nameOverride": "hot"}, "cold": {"nameOverride": "cold"}}, ("hot", "cold")))
+    must({"shop-hot-fixed-name", "shop-cold-fixed-name"} <= set(twice), "record the name of each alias")
+
+
 def objects_of(made: dict | str) -> dict:
     """The objects, or none if Helm failed."""
     return made if isinstance(made, dict) else {}
@@ -97,3 +108,4 @@ def check() -> None:
         dependency()
         overrides()
         renaming()
+        renaming_without_cluster()

@@ -172,6 +172,23 @@ data:
   rollback-hooks-since: "1"
   replicas: "3"
 ---
+# Source: holdfast/templates/name-guard.yaml
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: holdfast-fixed-name
+  labels:
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+    app.kubernetes.io/instance: holdfast
+    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/component: replica
+  annotations:
+    argocd.argoproj.io/sync-wave: "-1"
+immutable: true
+data: {name: "holdfast"}
+---
 # Source: holdfast/templates/services.yaml
 apiVersion: v1
 kind: ConfigMap

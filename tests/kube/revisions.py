@@ -182,16 +182,17 @@ def upgrade_and_grow(release: Release, _options: argparse.Namespace) -> None:
         release.healthy(5)
 
 
-def sync(release: Release, count: int) -> None:
+def sync(release: Release, count: int, name: str = "") -> None:
     """Applies the chart as Argo CD does: rendered without the cluster, and with the same hooks in every sync."""
-    values = f"{IMAGE_UNDER_TEST},{CROWDED},replicas.count={count}"
+    values = f"{IMAGE_UNDER_TEST},{CROWDED},replicas.count={count},fullnameOverride={name}"
     listed = release.sh(f"""helm template holdfast {CHART} --skip-tests --api-versions v1/Service --set {values} |
         kubectl create --dry-run=client --validate=false -f - -o jsonpath='{{@}}{{"\\n"}}'""")
     waves: dict[tuple[int, int], list[dict]] = {}
     for one in map(json.loads, listed.splitlines()):
         notes = one["metadata"].get("annotations", {})
+        wave = int(notes.get("argocd.argoproj.io/sync-wave", notes.get("helm.sh/hook-weight", 0)))
         for phase in {PHASES[hook] for hook in notes.get("helm.sh/hook", "").split(",") if hook in PHASES}:
-            waves.setdefault((phase, int(notes.get("helm.sh/hook-weight", 0))), []).append(one)
+            waves.setdefault((phase, wave), []).append(one)
 
     for (phase, _), items in sorted(waves.items()):
         manifest = json.dumps({"apiVersion": "v1", "kind": "List", "items": items})
@@ -207,6 +208,18 @@ def first_sync(release: Release, _options: argparse.Namespace) -> None:
     sync(release, 3)
     serve(release)
     await_record(release)
+
+
+def sync_refuses_rename(release: Release, _options: argparse.Namespace) -> None:
+    refusal = ""
+    try:
+        sync(release, 3, name="renamed")
+    except AssertionError as error:
+        refusal = str(error)
+
+    assert "holdfast-fixed-name" in refusal and "immutable" in refusal, refusal
+    assert release.sh("kubectl get statefulsets -o name").split() == ["statefulset.apps/holdfast"]
+    release.healthy(3)
 
 
 def sync_four(release: Release, _options: argparse.Namespace) -> None:

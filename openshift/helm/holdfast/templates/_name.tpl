@@ -17,6 +17,7 @@ use. The parent chart and other subcharts share the original, which therefore st
 {{- fail (printf "The name %s has more than 45 characters. Set a shorter fullnameOverride." $name) }}
 {{- end }}
 {{- include "holdfast.checkName" (dict "root" . "name" $name) }}
+{{- $_ := set .Values.resolved "releaseName" $release }}
 {{- $_ := set .Values.resolved "nameOverridden" (ne $name $release) }}
 {{- $_ := set . "Release" (merge (dict "Name" $name) .Release) }}
 {{- end }}
