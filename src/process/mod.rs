@@ -18,5 +18,6 @@ pub mod profile;
 pub mod protobuf;
 pub mod run;
 pub mod sockets;
+mod start_watch;
 pub mod startup;
 pub mod traces;

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::{dev, minio, profile};
+use super::{dev, minio, profile, start_watch};
 use crate::command::flags::Flags;
 use crate::command::print::Stream::Stdout;
 use crate::command::{AnyError, FAILED, USAGE_ERROR, print_error};
@@ -77,8 +77,8 @@ pub fn serve(config: Config, log: &LogConfig, nodes: usize, supervisor: Option<S
     }
     let threads =
         config.threads.unwrap_or_else(|| std::thread::available_parallelism().map_or(2, std::num::NonZero::get).max(2));
-    // A node keeps one worker out of disk calls, unless it has only one.
-    let has_reserve = threads > 1 && config.role != CommandRole::Gateway;
+    // A node keeps one worker out of disk calls.
+    let has_reserve = config.role != CommandRole::Gateway;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(threads + usize::from(has_reserve))
         .max_blocking_threads(if config.index.is_some() { BLOCKING_MAX_WITH_REDIS } else { BLOCKING_MAX })
@@ -185,11 +185,15 @@ async fn live(config: Config, nodes: usize, seams: Seams, supervisor: Option<&Su
         Err(error) => return print_error(USAGE_ERROR, &error),
     };
     let starting = async {
+        let opens_data = config.role.has_replica() && config.disks.is_none();
+        let watch = || start_watch::watch(&config.data, config.blobs.as_deref());
+        let _watchdog = (opens_data && supervisor.is_none()).then(watch).transpose()?;
+
         if config.minio.is_some() {
             minio::check_files(&config, &seams)?;
         }
         let lock = || DataLock::for_node(&RealFiles, &config.data, config.blobs.as_deref());
-        let lock = (config.role.has_replica() && config.disks.is_none()).then(lock).transpose()?;
+        let lock = opens_data.then(lock).transpose()?;
         let plan = plan(config, nodes, supervisor).await?;
         let (config, nodes) = (plan.config.clone(), plan.nodes.len());
         let process = Process::start(plan, seams, Arc::new(RealFiles)).await?;

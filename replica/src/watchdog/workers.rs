@@ -59,7 +59,7 @@ impl WorkerReserve {
         if has_handed_over() {
             return call();
         }
-        // A single worker would have to hand over its tasks for every row.
+        // A single worker, as in tests, would have to hand over its tasks for every row.
         let workers @ 2.. = WORKERS.with(|workers| *workers) else { return call() };
         match self.0.get_or_init(|| WorkerSlots::new(workers)).occupy() {
             Some(_slot) => call(),

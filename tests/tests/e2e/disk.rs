@@ -1,4 +1,4 @@
-//! Tests disks that corrupt data or fill up.
+//! Tests disks that corrupt data, fill up or hang.
 
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -6,8 +6,9 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use holdfast_tests::client::raw::{Call, expect, raw};
+use holdfast_tests::cluster::disk::{Disk, Kind};
 use holdfast_tests::cluster::node::Node;
-use holdfast_tests::cluster::{Cluster, Options};
+use holdfast_tests::cluster::{Cluster, Options, tool};
 use holdfast_tests::failure::{Failure, on_cluster};
 use holdfast_tests::history::gap::Through;
 use holdfast_tests::history::workload::Plan;
@@ -219,6 +220,38 @@ async fn full_disks_refuse_writes_and_recover() {
         Ok(())
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_whose_disk_hangs_during_its_start_logs_the_disk() -> Test {
+    let dir = tempfile::TempDir::new()?;
+    let disk = match Disk::make(dir.path(), "disk", Kind::Ext4, 256 << 20) {
+        Ok(disk) => disk,
+        Err(error) => {
+            fault::skipped(Need::Mount, "slow-disk", "a frozen file system", &error);
+            return Ok(());
+        }
+    };
+    let data = disk.path().join("data");
+    std::fs::create_dir(&data)?;
+    let options = Options { data: vec![(0, data.clone())], nodes: 1, shards: 1, ..Options::default() };
+    let mut cluster = Cluster::lay_out(options)?;
+    let mount = disk.path().display().to_string();
+
+    tool::run("fsfreeze", &["--freeze", &mount])?;
+    let started = cluster.node(0).start();
+    let expected = format!("data directory {} has not responded for 30 s", data.display());
+    let node = &*cluster.node(0);
+    let is_logged = || {
+        let log = node.log_tail(20);
+        std::future::ready(if log.contains(&expected) { Ok(()) } else { Err(log) })
+    };
+    let logged = wait::until("the disk in the log", Duration::from_secs(60), is_logged).await;
+    tool::run("fsfreeze", &["--unfreeze", &mount])?;
+
+    started?;
+    logged?;
+    Ok(cluster.ready().await?)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -257,9 +257,10 @@ fn own_mount(files: &dyn Files, data: &Path, blobs: &Path) -> Result<PathBuf, Bl
 fn check_empty(files: &dyn Files, blobs: &Path) -> Result<(), BlobDirError> {
     let is_probe =
         |entry: &file::DirEntry| [PROBE, "probe.new"].contains(&&entry.name[..]) && entry.len <= PROBE.len() as u64;
-    // `holdfast doctor` measures the disk with such a file.
+    // `holdfast doctor` and the watchdog test the disk with such files.
+    let is_test_file = |name: &str| name.starts_with("doctor-") || name.starts_with(".probe-");
     let is_content = |entry: &file::DirEntry| {
-        !NO_CONTENT.contains(&&entry.name[..]) && !is_probe(entry) && !entry.name.starts_with("doctor-")
+        !NO_CONTENT.contains(&&entry.name[..]) && !is_probe(entry) && !is_test_file(&entry.name)
     };
     let content = entries(files, blobs)?.into_iter().flatten().find(is_content);
     content.map_or(Ok(()), |entry| Err(BlobDirError::NotEmpty { blobs: blobs.to_owned(), entry: entry.name }))
