@@ -146,7 +146,8 @@ async fn a_file_with_a_cached_name_is_read_ahead_only_if_its_start_is_not_cached
     let rig = Rig::new().await;
     rig.put(BLOB, &bytes(2 * READ, 1)).await;
 
-    for (evicted, hints, waited) in [(0..0, 0, 0), (0..2 * CHUNK, 1, 0), (0..u64::MAX, 1, 1)] {
+    // With a cached footer, the opener waits for each chunk, so that they count against the budget of reads.
+    for (evicted, hints, waited) in [(0..0, 0, 0), (0..2 * CHUNK, 1, 3), (0..u64::MAX, 1, 1)] {
         *rig.faults.evicted.lock() = evicted.clone();
         rig.store.open_to_read(GROUP, BLOB, ExpectedBytes::ALL).await.unwrap().unwrap();
         assert_eq!(rig.faults.hints.swap(0, Ordering::Relaxed), hints, "{evicted:?}");

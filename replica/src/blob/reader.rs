@@ -121,8 +121,11 @@ impl StoredBlob {
                 expected = ExpectedBytes::NONE;
             }
 
-            let opened = read_footer(file, file_len, group, id, |file, tail, at| file.read_cached_at(tail, at));
+            let opened = read_footer(file.clone(), file_len, group, id, |file, tail, at| file.read_cached_at(tail, at));
             if matches!(opened, Ok(Opened::Open(..))) {
+                if let Some(permit) = permit {
+                    shared.reading.run(move || await_arrival(&*file, file_len, permit)).boxed().await;
+                }
                 coop::consume_budget().await;
                 return Self::of_opened(shared, group, id, opened);
             }
@@ -261,6 +264,14 @@ fn open(
         permit.arrived();
     }
     Ok(opened)
+}
+
+/// Keeps `permit` until a requested file has been read, which its footer does not show if that was cached before.
+fn await_arrival(file: &dyn File, file_len: u64, permit: ReadPermit) {
+    // An error is left to the read that follows.
+    if (0..file_len).step_by(READ).all(|offset| file.read_exact_at(&mut [0], offset).is_ok()) {
+        permit.arrived();
+    }
 }
 
 /// A blob's file and its length, if they take no device I/O.

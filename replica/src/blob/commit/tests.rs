@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -78,6 +79,17 @@ async fn a_group_writes_a_file_together_with_its_footer() {
     let writes = trace.iter().filter(|(call, path)| *call == "write" && path.starts_with(rig.store.0.staging()));
     assert_eq!(writes.count(), 1);
     assert_eq!(read(&rig.store, BLOBS[0], 0..u64::MAX).await.unwrap(), data);
+}
+
+#[tokio::test]
+async fn a_failed_writeback_fails_the_upload_although_its_sync_would_succeed() {
+    let rig = Rig::new().await;
+    rig.store.0.commits.0.lock().rule = GroupingRule::grouping();
+    rig.faults.fail_writeback.store(true, Ordering::Relaxed);
+
+    let uploaded = upload(&rig.store, BLOBS[0], LEN).await;
+    assert!(matches!(uploaded, Err(BlobError::SyncFailed)), "{uploaded:?}");
+    assert!(!rig.faults.trace.lock().iter().any(|(call, _)| *call == "rename"));
 }
 
 #[tokio::test(start_paused = true)]

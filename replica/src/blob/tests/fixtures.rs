@@ -50,6 +50,8 @@ pub struct FileFaults {
     pub room: AtomicI64,
     pub full: AtomicBool,
     pub fail_sync: AtomicBool,
+    /// Whether the wait for a writeback fails. As in Linux, the next sync then succeeds.
+    pub fail_writeback: AtomicBool,
     /// How long a file's sync takes before it succeeds or fails.
     pub sync_delay: Mutex<Duration>,
     pub fail_sync_dir: AtomicBool,
@@ -155,6 +157,9 @@ impl File for FaultyFile {
         }
         self.1.note("write", &self.2);
         self.0.write_all_at(bytes, offset)
+    }
+    fn await_writeback(&self) -> io::Result<()> {
+        fail_if(&self.1.fail_writeback)
     }
     fn sync_data(&self) -> io::Result<()> {
         let delay = *self.1.sync_delay.lock();

@@ -51,10 +51,11 @@ fn is_first_page_resident(file: &fs::File) -> io::Result<bool> {
 }
 
 /// For a call that only prepares a sync. Some sandboxes lack it, such as gVisor, and the sync then does all the work.
+/// Any other error may be the device's response to a write, which the sync would not report again.
 #[cfg(target_os = "linux")]
 fn unsupported_is_fine(result: io::Result<()>) -> io::Result<()> {
     match result {
-        Err(error) if matches!(error.raw_os_error(), Some(libc::ENOSYS | libc::EOPNOTSUPP)) => Ok(()),
+        Err(error) if error.raw_os_error() == Some(libc::ENOSYS) => Ok(()),
         result => result,
     }
 }
@@ -250,8 +251,8 @@ mod tests {
     #[test]
     fn a_missing_writeback_call_is_not_a_failed_sync() {
         let passes = |code: i32| unsupported_is_fine(Err(io::Error::from_raw_os_error(code))).is_ok();
-        assert!([libc::ENOSYS, libc::EOPNOTSUPP].into_iter().all(passes));
-        assert!(![libc::EIO, libc::ENOSPC, libc::ENOMEM].into_iter().any(passes));
+        assert!(passes(libc::ENOSYS));
+        assert!(![libc::EIO, libc::ENOSPC, libc::ENOMEM, libc::EOPNOTSUPP].into_iter().any(passes));
     }
 
     #[test]
