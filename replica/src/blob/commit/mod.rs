@@ -17,7 +17,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use self::rule::GroupingRule;
+use self::rule::{GroupingRule, SLOW};
 use super::error::BlobError;
 use super::queue::{DiskJob, DiskTurn};
 use super::refill_batch::wait_for_batch;
@@ -38,6 +38,15 @@ struct CommitState {
     /// The number of groups and single files that are being committed. The last to end starts the next group.
     running: usize,
     gathered: Vec<PendingFile>,
+    /// The moving average of the time of single commits.
+    single_time: Duration,
+}
+
+impl CommitState {
+    /// On a slow disk, a request costs more than the CPU time of a copy.
+    fn single_write_mode(&self) -> LastWriteMode {
+        if self.single_time >= SLOW { LastWriteMode::Cached } else { LastWriteMode::Direct }
+    }
 }
 
 /// A file that has its turn.
@@ -76,25 +85,29 @@ fn begin(shared: Arc<BlobStoreShared>, file: PendingFile) {
         return;
     }
     state.running += 1;
+    let mode = state.single_write_mode();
     drop(state);
 
-    if is_grouping { group::start(shared, vec![file]) } else { start_single(shared, file, is_first) }
+    if is_grouping { group::start(shared, vec![file]) } else { start_single(shared, file, is_first, mode) }
 }
 
-fn start_single(shared: Arc<BlobStoreShared>, file: PendingFile, is_first: bool) {
+fn start_single(shared: Arc<BlobStoreShared>, file: PendingFile, is_first: bool, mode: LastWriteMode) {
     let PendingFile { write, claim, turn } = file;
     let is_measured = turn.may_group();
 
     turn.run(move || {
         let began = Instant::now();
-        let result = write(LastWriteMode::Direct).and_then(StagedFile::commit_alone);
+        let result = write(mode).and_then(StagedFile::commit_alone);
         drop(claim);
 
         after_io(move || {
             end(shared, |state| {
+                let took = began.elapsed();
+                state.single_time = (7 * state.single_time + took) / 8;
+
                 if is_measured {
                     let was_alone = is_first && state.running == 0;
-                    state.rule.observe_single(began.elapsed(), was_alone);
+                    state.rule.observe_single(took, was_alone);
                 }
             });
         });

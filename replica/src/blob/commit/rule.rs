@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 /// Quicker commits are never grouped. Their times mostly reflect the CPU.
-const SLOW: Duration = Duration::from_millis(20);
+pub(super) const SLOW: Duration = Duration::from_millis(20);
 /// The number of concurrent commits that are judged together. One stall of all sync lanes delays only half of them.
 const SINGLE_SAMPLES: usize = 16;
 /// The number of groups that are judged together.
