@@ -146,8 +146,8 @@ async fn a_lack_of_descriptors_that_open_connections_cause_passes_by_itself() {
         }
 
         limit_descriptors(cluster, Some(300))?;
-        // A few numbers below the limit may be unused.
-        loop {
+        // A few numbers below the limit may be unused. The lack can pass between two requests, so none has to fail.
+        while !cluster.node(0).log_tail(100).contains("out of descriptors") {
             let mut s3 = client(cluster);
             if !s3.call(get(0)).await.is_ok_and(|reply| reply.status == StatusCode::OK) {
                 break;
