@@ -13,7 +13,7 @@ use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::planted::PlantedBug;
 use tokio::time::Instant;
 
-use super::buffer::BufferBatch;
+use super::buffer::{BufferBatch, RUN};
 use super::error::{BlobError, write_error};
 use super::stats::count;
 use super::store::{BlobStoreShared, absent_is_fine};
@@ -48,6 +48,8 @@ pub(super) enum LastWriteMode {
     Direct,
     /// Saves a request, because the data is written back together with the footer.
     Cached,
+    /// As `Cached` for up to a [`RUN`]. Longer data is written directly, because its copy costs more than the request.
+    CachedIfShort,
 }
 
 /// A file in the staging directory, created on the first write. It is removed if dropped unfinished.
@@ -162,7 +164,11 @@ impl StagedFile {
     pub fn write_last(mut self, left: BufferBatch, footer: &[u8], mode: LastWriteMode) -> Result<Self, BlobError> {
         let file = self.file()?;
         let final_len = self.len + (left.len() + footer.len()) as u64;
-        let is_direct = mode == LastWriteMode::Direct && left.len() >= DIRECT_FROM;
+        let is_direct = match mode {
+            LastWriteMode::Direct => left.len() >= DIRECT_FROM,
+            LastWriteMode::CachedIfShort => left.len() > RUN,
+            LastWriteMode::Cached => false,
+        };
 
         // The file system itself keeps a file together that takes one write through the page cache.
         if self.len > 0 || is_direct {

@@ -43,9 +43,8 @@ struct CommitState {
 }
 
 impl CommitState {
-    /// On a slow disk, a request costs more than the CPU time of a copy.
     fn single_write_mode(&self) -> LastWriteMode {
-        if self.single_time >= SLOW { LastWriteMode::Cached } else { LastWriteMode::Direct }
+        if self.single_time >= SLOW { LastWriteMode::CachedIfShort } else { LastWriteMode::Direct }
     }
 }
 

@@ -12,6 +12,7 @@ use holdfast_wire::seam::SystemClock;
 use tokio::time::Instant;
 
 use super::rule::{GroupingRule, SLOW};
+use crate::blob::buffer::RUN;
 use crate::blob::lanes::begun;
 use crate::blob::staged::DIRECT_FROM;
 use crate::blob::tests::fixtures::{GROUP, Rig, bytes, read};
@@ -68,9 +69,9 @@ async fn a_group_syncs_each_file_and_each_directory_once() {
     assert_eq!(store.stats().syncs - before, BLOBS.len() as u64 + 3);
 }
 
-/// Stores a blob that is long enough for direct I/O, and returns the number of writes to its file.
-async fn count_writes(rig: &Rig, id: BlobId) -> usize {
-    let data = bytes(2 * DIRECT_FROM, 1);
+/// Stores a blob, and returns the number of writes to its file.
+async fn count_writes(rig: &Rig, id: BlobId, len: usize) -> usize {
+    let data = bytes(len, 1);
     rig.put(id, &data).await;
     assert_eq!(read(&rig.store, id, 0..u64::MAX).await.unwrap(), data);
 
@@ -83,16 +84,17 @@ async fn a_group_writes_a_file_together_with_its_footer() {
     let rig = Rig::new().await;
     rig.store.0.commits.0.lock().rule = GroupingRule::grouping();
 
-    assert_eq!(count_writes(&rig, BLOBS[0]).await, 1);
+    assert_eq!(count_writes(&rig, BLOBS[0], 2 * DIRECT_FROM).await, 1);
 }
 
 #[tokio::test]
-async fn a_single_commit_writes_a_file_together_with_its_footer_once_the_disk_is_slow() {
+async fn a_single_commit_writes_a_short_file_together_with_its_footer_once_the_disk_is_slow() {
     let rig = Rig::new().await;
     *rig.faults.sync_delay.lock() = 10 * SLOW;
 
-    assert_eq!(count_writes(&rig, BLOBS[0]).await, 2);
-    assert_eq!(count_writes(&rig, BLOBS[1]).await, 1);
+    assert_eq!(count_writes(&rig, BLOBS[0], DIRECT_FROM).await, 2);
+    assert_eq!(count_writes(&rig, BLOBS[1], DIRECT_FROM).await, 1);
+    assert!(count_writes(&rig, BLOBS[2], 2 * RUN).await > 1);
 }
 
 #[tokio::test]
