@@ -1,6 +1,7 @@
 //! The operator of [`Kind::Migration`]. The workload's buckets begin as remote
 //! buckets. The unversioned one is migrated under load, and the versioned one stays remote. A third bucket with version
-//! histories, which nobody changes, is migrated too and compared with its source.
+//! histories, which nobody changes, is migrated too and compared with its source. The bucket of [`objects`] is migrated
+//! first, so that its features meet migrated objects.
 
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use tokio::time::sleep;
 use super::cluster::keys;
 use super::handle::{Handle, remote_spec};
 use super::journal::PREPARATION;
+use super::objects;
 use super::plan::Kind;
 use super::retry::{RETRY_DELAY, call, persist};
 use super::source::SOURCE_ADDRESS;
@@ -50,6 +52,14 @@ impl MigrationOperator {
         }
         let spec = remote_spec(format!("http://{SOURCE_ADDRESS}"), keys());
         persist(|| remote::set(&self.handle.admin, REMOTE, &spec, true)).await;
+        if objects::is_used(&self.handle.plan) {
+            for request in objects::source_requests(&self.handle.plan) {
+                call(&mut source, request).await;
+            }
+            let name = objects::BUCKET;
+            persist(|| remote::bucket::create(&self.handle.admin, name, name, REMOTE, Some(name))).await;
+            self.migrate(name, rng).await;
+        }
         for bucket in [self.plan.bucket.as_str(), HISTORIES].into_iter().chain(self.plan.versions.as_deref()) {
             persist(|| remote::bucket::create(&self.handle.admin, bucket, &spec.access_key, REMOTE, Some(bucket)))
                 .await;

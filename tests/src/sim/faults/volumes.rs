@@ -16,8 +16,11 @@ const LOG_PAGE: usize = 4096;
 const RECORD_HEADER: usize = 24;
 /// The time within which a node must have noticed the removal of its segments, saved its log and exited.
 const SAVED_MS: u64 = 2500;
-/// The age of the snapshot to which a disk is rolled back. The node must notice any that is a second old.
+/// The time for which a node writes after a snapshot. It must notice the rollback of a write that is a second old.
+const WRITING_MS: u64 = 400;
 const ROLLBACK_MS: u64 = 1000;
+/// The time within which a node must have asked its peers whether both of its disks were rolled back.
+const ASKED_MS: u64 = 1000;
 /// The time within which a node with a corrupt log must have tried to start, whatever other faults do.
 const REPORTED_MS: u64 = 20_000;
 
@@ -29,7 +32,13 @@ enum DiskMishap {
     BlobsSwapped,
     DataLost,
     BlobsUnmounted,
+    BothRolledBack,
 }
+
+const MISHAPS: [DiskMishap; 7] = {
+    use DiskMishap::*;
+    [BlobsRolledBack, BlobsLost, DataRolledBack, BlobsSwapped, DataLost, BlobsUnmounted, BothRolledBack]
+};
 
 /// The log segments on a disk, oldest first.
 pub(in crate::sim) fn segments(disk: &SimulatedFiles) -> Vec<PathBuf> {
@@ -178,33 +187,49 @@ impl Strike<'_, '_> {
     /// Takes a snapshot, and a second later gives the machine a wrong disk. A rollback is one only if the node has
     /// written since, so no other fault begins meanwhile.
     pub(super) fn exchange_disks(&mut self) -> Option<Fault> {
-        use DiskMishap::{BlobsLost, BlobsRolledBack, BlobsSwapped, BlobsUnmounted, DataLost, DataRolledBack};
-
         let at = self.expendable()?;
-        self.exclude_others(ROLLBACK_MS + 100)?;
-        self.excuse(at, 2 * ROLLBACK_MS);
+        let mishap = *self.rng.pick(&MISHAPS);
+        let exclusive_ms = WRITING_MS + ROLLBACK_MS + if mishap == DiskMishap::BothRolledBack { ASKED_MS } else { 100 };
+        self.exclude_others(exclusive_ms)?;
+        self.excuse(at, exclusive_ms + ROLLBACK_MS);
         self.site.cluster.roster.reserve(at, true);
 
-        let mishap =
-            *self.rng.pick(&[BlobsRolledBack, BlobsLost, DataRolledBack, BlobsSwapped, DataLost, BlobsUnmounted]);
         let snapshot = self.site.cluster.machines[at].copy_volume();
-        Some(Fault::new(format!("a snapshot is taken of {}", name(at)), ROLLBACK_MS).then(move |cluster, rng| {
-            cluster.take_down(at, 0);
-            let right = mount_wrong_disks(cluster, at, mishap, snapshot);
-            let fault = Fault::new(format!("{} restarts after the fault {mishap:?}", name(at)), 300 + rng.below(700));
-            Some(fault.then(move |cluster, rng| mend_disks(cluster, at, (mishap != BlobsLost).then_some(right), rng)))
+        let logged: u64 = self.site.cluster.statuses(at).iter().map(|status| status.last_log).sum();
+        let has_written =
+            move |cluster: &Cluster| cluster.statuses(at).iter().map(|status| status.applied).sum::<u64>() > logged;
+        let taken = Fault::new(format!("a snapshot is taken of {}", name(at)), WRITING_MS).or_until(has_written);
+        Some(taken.then(move |cluster, _| {
+            let mishap = if has_written(cluster) { mishap } else { DiskMishap::BlobsUnmounted };
+            let aging = Fault::new("the snapshot ages".to_owned(), ROLLBACK_MS);
+            Some(aging.then(move |cluster, rng| Some(restart_on_wrong_disks(cluster, at, mishap, snapshot, rng))))
         }))
     }
 }
 
+fn restart_on_wrong_disks(
+    cluster: &mut Cluster,
+    at: usize,
+    mishap: DiskMishap,
+    snapshot: Volume,
+    rng: &mut Rng,
+) -> Fault {
+    cluster.take_down(at, 0);
+    let right = mount_wrong_disks(cluster, at, mishap, snapshot);
+    let fault = Fault::new(format!("{} restarts after the fault {mishap:?}", name(at)), 300 + rng.below(700));
+    fault.then(move |cluster, rng| mend_disks(cluster, at, mishap, right, rng))
+}
+
 /// The operator puts the `right` disks back, or gives up and mounts an empty one.
-fn mend_disks(cluster: &mut Cluster, at: usize, right: Option<Volume>, rng: &mut Rng) -> Option<Fault> {
+fn mend_disks(cluster: &mut Cluster, at: usize, mishap: DiskMishap, right: Volume, rng: &mut Rng) -> Option<Fault> {
     cluster.roster.reserve(at, false);
-    let right = right?;
+    if mishap == DiskMishap::BlobsLost {
+        return None;
+    }
     cluster.take_down(at, 0);
 
-    if rng.percent(40) {
-        // That is enough in every case: the node then discards what its data directory has.
+    if mishap != DiskMishap::BothRolledBack && rng.percent(40) {
+        // The node then discards what its data directory has.
         cluster.machines[at].disk.mount_empty(Path::new(BLOBS));
         return Some(Fault::new(format!("{} gets an empty blob disk", name(at)), 0));
     }
@@ -217,13 +242,13 @@ fn mend_disks(cluster: &mut Cluster, at: usize, right: Option<Volume>, rng: &mut
 fn mount_wrong_disks(cluster: &mut Cluster, at: usize, mishap: DiskMishap, snapshot: Volume) -> Volume {
     let (blobs, machine) = (Path::new(BLOBS), &cluster.machines[at]);
     let wrong = match mishap {
-        DiskMishap::DataRolledBack => Volume::of(snapshot.disk.fork(), snapshot.engine),
+        DiskMishap::DataRolledBack | DiskMishap::BothRolledBack => Volume::of(snapshot.disk.fork(), snapshot.engine),
         DiskMishap::DataLost => Volume::new(cluster.plan.seed, Arc::new(machine.clock.clone())),
         _ => Volume::of(machine.disk.fork(), machine.copy_volume().engine),
     };
     match mishap {
         DiskMishap::DataRolledBack | DiskMishap::DataLost => wrong.disk.mount_from(blobs, &machine.disk),
-        DiskMishap::BlobsRolledBack => wrong.disk.mount_from(blobs, &snapshot.disk),
+        DiskMishap::BlobsRolledBack | DiskMishap::BothRolledBack => wrong.disk.mount_from(blobs, &snapshot.disk),
         DiskMishap::BlobsSwapped => {
             let other = cluster.machines.iter().find(|other| other.id.is_some() && other.id != machine.id);
             wrong.disk.mount_from(blobs, &other.expect("three nodes stay").disk);

@@ -33,7 +33,7 @@ use super::journal::{PREPARATION, Stage};
 use super::plan::{self, Kind};
 use super::retry::{call, persist};
 use super::server::serve;
-use crate::client::raw::{Call, Raw};
+use crate::client::raw::{Call, Raw, Reply};
 use crate::client::xml;
 use crate::history::workload::Plan;
 use crate::rng::Rng;
@@ -306,4 +306,11 @@ impl FeedLog {
 /// The elements of `Records`. A test event has none.
 fn records(message: &Value) -> Vec<Record> {
     message["Records"].as_array().into_iter().flatten().cloned().map(Record).collect()
+}
+
+/// The records and the cursor of the response to a pull.
+pub fn parse_changes(reply: &Reply) -> (Vec<Record>, String) {
+    let page: Value = serde_json::from_slice(&reply.body).expect("a page of changes is JSON");
+    let cursor = page["cursor"].as_str().expect("a page of changes has a cursor");
+    (records(&page), cursor.to_owned())
 }

@@ -4,12 +4,11 @@
 use std::time::Duration;
 
 use http::{Method, StatusCode};
-use serde_json::Value;
 use tokio::time::sleep;
 
 use super::check::{Chain, Event};
-use super::{BUCKET, Feed, Phase, records};
-use crate::client::raw::{Call, Raw, Reply};
+use super::{BUCKET, Feed, Phase, parse_changes};
+use crate::client::raw::{Call, Raw};
 use crate::rng::Rng;
 use crate::sim::retry::call;
 
@@ -34,7 +33,7 @@ impl<'a> Puller<'a> {
     /// Takes a cursor for the present, and returns the previous chain.
     async fn begin_chain(&mut self) -> Chain {
         let request = self.request(0);
-        self.cursor = parse(&call(&mut self.raw, request).await).1;
+        self.cursor = parse_changes(&call(&mut self.raw, request).await).1;
         let chain = Chain { prefix: self.chain.prefix, writes_before: self.feed.log.lock().writes, ..Chain::default() };
         std::mem::replace(&mut self.chain, chain)
     }
@@ -53,12 +52,12 @@ impl<'a> Puller<'a> {
                     chains.push(Chain { expired: true, ..self.begin_chain().await });
                 }
                 Ok(reply) if reply.status == StatusCode::OK && self.rng.percent(90) => {
-                    let (events, cursor) = parse(&reply);
-                    if is_final && events.is_empty() {
+                    let (records, cursor) = parse_changes(&reply);
+                    if is_final && records.is_empty() {
                         chains.push(self.chain);
                         return Ok(chains);
                     }
-                    self.chain.events.extend(events);
+                    self.chain.events.extend(records.iter().map(Event::from));
                     self.cursor = cursor;
                 }
                 Ok(reply) if ![StatusCode::OK, StatusCode::SERVICE_UNAVAILABLE].contains(&reply.status) => {
@@ -77,11 +76,4 @@ impl<'a> Puller<'a> {
             .query("prefix", self.chain.prefix)
             .query("wait", wait_seconds)
     }
-}
-
-/// The events and the cursor of a response.
-fn parse(reply: &Reply) -> (Vec<Event>, String) {
-    let page: Value = serde_json::from_slice(&reply.body).expect("a page of changes is JSON");
-    let cursor = page["cursor"].as_str().expect("a page of changes has a cursor");
-    (records(&page).iter().map(Event::from).collect(), cursor.to_owned())
 }

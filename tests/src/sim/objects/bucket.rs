@@ -35,6 +35,8 @@ pub const BRIEF_BYTES: usize = 128;
 pub const LIFE_MS: u64 = 1500;
 /// A body's number modulo this selects its length.
 pub const LENGTH_CLASSES: u64 = 16;
+/// With a migration, the first keys come from the other store with these bodies. They are blobs, and not encrypted.
+pub const MIGRATED_BODIES: [u64; 4] = [5, 85, 165, 245];
 /// It is less than a large body, so the first of those must be refused.
 const QUOTA_STEP_BYTES: u64 = 60_000;
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -75,6 +77,12 @@ pub fn quota_bytes(refusals: u64) -> u64 {
 
 pub fn quota(refusals: u64) -> BucketChange {
     BucketChange::Quota(Some(Quota { bytes: Some(quota_bytes(refusals)), objects: None }))
+}
+
+/// The requests that create the bucket in the other store, from which it is migrated before it is prepared.
+pub fn source_requests(plan: &Plan) -> impl Iterator<Item = Call> {
+    let put = |(at, number)| request(Method::PUT, &format!("0/{at}")).body(body_of(plan, number));
+    [Call::bucket(Method::PUT, BUCKET)].into_iter().chain(MIGRATED_BODIES.into_iter().enumerate().map(put))
 }
 
 pub async fn prepare(handle: &Handle) -> Arc<Bucket> {

@@ -4,11 +4,12 @@
 //! take their place. What they held before still counts for locks and backups.
 
 mod bucket;
+mod changes;
 mod model;
 mod recovery;
 mod steps;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,10 +18,11 @@ use holdfast_wire::bucket::Bucket;
 use http::Method;
 use tokio::time::sleep;
 
-pub use self::bucket::{BUCKET, key_provider};
-use self::bucket::{Connection, OUTSIDER, keys_of, request};
+pub use self::bucket::{BUCKET, key_provider, source_requests};
+use self::bucket::{Connection, MIGRATED_BODIES, OUTSIDER, keys_of, request};
 use self::model::{Content, KeyModel, LAG_MS, LEAD_MS, Start, Version, may_have_expired};
 use super::cluster::keys;
+use super::feed::FeedLimit;
 use super::handle::Handle;
 use super::journal::{Journal, PREPARATION, Stage};
 use super::plan::{Kind, Plan, Setting};
@@ -57,6 +59,8 @@ struct Client {
     quota_refusals: u64,
     /// The lengths of the bodies that the quota has admitted since the last rewind, which may exceed it.
     admitted: BTreeMap<u64, u64>,
+    /// The key and the ETag of each acknowledged PUT.
+    puts: BTreeSet<(String, String)>,
 }
 
 pub fn is_used(plan: &Plan) -> bool {
@@ -73,7 +77,6 @@ pub async fn run(handle: Handle) -> Result<(), String> {
         call(&mut raw, Call::bucket(Method::HEAD, BUCKET)).await;
     }
     let prepared_ms = handle.now_ms();
-    journal.end(PREPARATION);
 
     let mut client = Client {
         bucket,
@@ -88,6 +91,7 @@ pub async fn run(handle: Handle) -> Result<(), String> {
         is_versioned: plan.has(Kind::Locks),
         quota_refusals: 0,
         admitted: BTreeMap::new(),
+        puts: BTreeSet::new(),
         handle,
         plan,
         journal,
@@ -123,6 +127,21 @@ impl Ledger {
 
 impl Client {
     async fn run(&mut self) -> Result<(), String> {
+        if self.plan.has(Kind::Migration) {
+            self.draw_key();
+            for (key, number) in self.live.clone().iter().zip(MIGRATED_BODIES) {
+                self.expect("migration", key, &[Some(Content { number, expiry_ms: None })], self.start()).await?;
+            }
+        }
+
+        // A small feed drops the changes that are kept only for pulling.
+        let has_all_changes = self.plan.has(Kind::Feed) && FeedLimit::of(&self.plan) == FeedLimit::Ample;
+        let mut cursor = String::new();
+        if has_all_changes {
+            self.pull(&mut cursor).await?;
+        }
+        self.journal.end(PREPARATION);
+
         while self.journal.stage() < Stage::Finishing {
             sleep(Duration::from_millis(5 + self.rng.below(180))).await;
             self.step().await?;
@@ -135,6 +154,11 @@ impl Client {
             for version in self.model(&key).versions.clone() {
                 self.expect_locked(&key, version).await?;
             }
+        }
+
+        if has_all_changes {
+            let records = self.pull(&mut cursor).await?;
+            self.check_changes(&records)?;
         }
         Ok(())
     }

@@ -112,6 +112,7 @@ impl Client {
         }
 
         let Some(reply) = self.write(put, &[key], &[]).await? else { return Ok(()) };
+        self.puts.insert((key.to_owned(), reply.header("etag").unwrap_or_default().replace('"', "")));
         let stamp = self.stamp(key).await;
         start.date_ms = stamp.map_or(start.date_ms, |(_, modified_ms)| modified_ms);
         let content = Content { number, expiry_ms: is_covered.then_some(start.date_ms + LIFE_MS) };

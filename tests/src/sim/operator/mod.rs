@@ -36,8 +36,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Starts jobs until the faults end, and waits for them and for all moves of replicas.
 pub async fn run(handle: Handle, archive: Archive, backups: Arc<Mutex<Backups>>) -> Result<(), String> {
-    JobContext { admin: handle.admin.cluster.clone(), handle, archive, backups, job: None }.work().await;
-    Ok(())
+    JobContext { admin: handle.admin.cluster.clone(), handle, archive, backups, job: None }.work().await
 }
 
 /// The context that all jobs use.
@@ -100,7 +99,7 @@ impl JobContext {
             Kind::Reconsider => self.reconsider(rng).await,
             Kind::SwapVolume => outcome = self.swap_volume(rng).await,
             Kind::ToggleErasure => outcome = self.toggle_erasure(rng).await,
-            Kind::Backup => self.back_up().await,
+            Kind::Backup => self.try_backup().await,
             Kind::Split => self.keep_splitting(rng).await,
             Kind::Recode => outcome = self.recode(self.handle.plan.seed).await,
             Kind::Rearrange => outcome = self.rearrange(rng).await,
@@ -109,7 +108,7 @@ impl JobContext {
         self.handle.journal.report(outcome);
     }
 
-    async fn work(self) {
+    async fn work(self) -> Result<(), String> {
         let mut rng = self.handle.plan.rng("operator");
         let mut running = JoinSet::new();
         for job in self.handle.plan.kinds(|kind| matches!(kind, Kind::Split | Kind::Recode | Kind::Rearrange)) {
@@ -130,13 +129,17 @@ impl JobContext {
         while !self.is_ending() || !self.with_cluster(|site| site.calm).await {
             sleep(POLL_INTERVAL).await;
         }
-        if self.handle.plan.has(Kind::Restore) {
-            self.back_up().await;
-        }
         self.await_moves().await;
-        if self.with_cluster(|site| !site.cluster.decayed.is_empty()).await {
+
+        let has_damage = self.with_cluster(|site| !site.cluster.decayed.is_empty()).await;
+        if self.handle.plan.has(Kind::Restore) || has_damage && self.handle.plan.has(Kind::Backup) {
+            self.await_rest().await;
+            self.back_up().await.map_err(|error| format!("commands hold: without faults, a backup fails: {error}"))?;
+        }
+        if has_damage {
             self.scrub().await;
         }
+        Ok(())
     }
 
     /// Waits until every group has the voters that the map gives it.

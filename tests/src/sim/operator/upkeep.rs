@@ -19,6 +19,7 @@ use tokio::time::sleep;
 use super::JobContext;
 use crate::rng::Rng;
 use crate::sim::cluster::{ClusterAccess, name};
+use crate::sim::handle::text;
 use crate::sim::plan::{Kind, Setting};
 
 /// How many splits [`Kind::Surge`] requests at once.
@@ -69,16 +70,22 @@ impl JobContext {
         }
     }
 
+    /// A backup that faults may interrupt.
+    pub(super) async fn try_backup(&self) {
+        if self.backups.lock().begun >= BACKUPS_MAX {
+            return;
+        }
+
+        self.backups.lock().begun += 1;
+        if self.back_up().await.is_err() {
+            self.backups.lock().begun -= 1;
+        }
+    }
+
     /// `holdfast backup create`.
-    pub(super) async fn back_up(&self) {
-        let files = {
-            let mut backups = self.backups.lock();
-            if backups.begun >= BACKUPS_MAX {
-                return;
-            }
-            backups.begun += 1;
-            backups.files.get_or_insert_with(|| Arc::new(SimulatedFiles::new(self.handle.plan.seed))).clone()
-        };
+    pub(super) async fn back_up(&self) -> Result<(), String> {
+        let new_location = || Arc::new(SimulatedFiles::new(self.handle.plan.seed));
+        let files = self.backups.lock().files.get_or_insert_with(new_location).clone();
         self.note("backup: begins".to_owned());
         let seams = &self.handle.admin.seams;
         let began_ms = self.handle.now_ms();
@@ -95,15 +102,20 @@ impl JobContext {
         let outcome = outcome.await.expect("the clients' host is never killed");
         self.conclude("backup", &format!("{outcome:?}"));
 
-        let mut backups = self.backups.lock();
-        match outcome.ok().filter(|created| created.missing_objects == 0) {
-            Some(created) => backups.succeeded.push(Backup {
-                restore: backup_simulation::restore_config(&created.name, files, seams),
-                span_ms: began_ms..self.handle.now_ms(),
-                archived,
-            }),
-            None => backups.begun -= 1,
+        let created = outcome.map_err(text)?;
+        if created.missing_objects > 0 {
+            return Err(format!("it lacks {} objects", created.missing_objects));
         }
+
+        let restore = backup_simulation::restore_config(&created.name, files, seams);
+        self.backups.lock().succeeded.push(Backup { restore, span_ms: began_ms..self.handle.now_ms(), archived });
+        Ok(())
+    }
+
+    /// Waits until all nodes are ready, and no split is under way.
+    pub(super) async fn await_rest(&self) {
+        let is_busy = |site: &ClusterAccess<'_>| !site.cluster.is_ready() || site.cluster.split_step().is_some();
+        self.await_cluster("rest", move |site| is_busy(site).then(|| "a node or a split is busy".to_owned())).await;
     }
 
     /// `holdfast cluster erasure off`, and later `on`, which is refused if the cluster has shrunk in between.
@@ -118,7 +130,7 @@ impl JobContext {
 
     /// `holdfast scrub start --wait`, which must repair the damage that nothing else has met.
     pub(super) async fn scrub(&self) {
-        self.await_cluster("splits", |site| site.cluster.split_step().map(|_| "one is under way".to_owned())).await;
+        self.await_rest().await;
         self.await_cluster("catching up", lagging_voter).await;
         let nodes = self.with_cluster(|site| site.staying()).await;
         join_all(nodes.into_iter().map(|(_, node)| async move {

@@ -49,7 +49,7 @@ pub enum Kind {
     Cleanup,
     /// A node loses its disk.
     Wipe,
-    /// One of a node's two disks is lost, rolled back, swapped or unmounted.
+    /// One of a node's two disks is lost, rolled back, swapped or unmounted, or both are rolled back.
     WrongDisk,
     /// A wall clock is wrong by up to a year.
     Skew,
