@@ -93,9 +93,8 @@ impl Custody {
             let shard = &self.groups[&group];
             let moved = shard.voters != before.voters;
             if moved {
-                cluster
-                    .journal
-                    .note(format!("group {group} has the voters {} at entry {applied}", text(&shard.voters)));
+                let voters = text(&shard.voters);
+                cluster.journal.note(format!("group {group} has the voters {voters} at entry {applied}"));
             }
             let when = match before.applied {
                 0 => "when the shard began",

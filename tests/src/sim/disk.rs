@@ -160,10 +160,6 @@ impl Files for Attached {
         self.disk.read_dir(path)
     }
 
-    fn names(&self, path: &Path) -> io::Result<Vec<String>> {
-        self.disk.names(path)
-    }
-
     fn stat(&self, path: &Path) -> io::Result<FileStat> {
         self.disk.stat(path)
     }

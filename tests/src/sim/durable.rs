@@ -49,33 +49,33 @@ impl Durable {
         custody: &Custody,
     ) -> Result<(), String> {
         let mut lasts: BTreeMap<(GroupId, usize), u64> = BTreeMap::new();
-        let mut leaders: BTreeMap<(GroupId, usize), (u64, u64)> = BTreeMap::new();
-        let mut logs: BTreeMap<GroupId, Vec<(usize, Entries)>> = BTreeMap::new();
+        let mut logs: BTreeMap<GroupId, Vec<(usize, LogMarks)>> = BTreeMap::new();
         // The log of a node with the wrong disks counts as it was before, among the lost ones.
         for (at, machine) in cluster.machines.iter().enumerate().filter(|(at, _)| !cluster.unpaired.contains_key(at)) {
             let Some(found) = log_of(&machine.disk) else { continue };
-            for LogMarks { group, last, leader, entries, .. } in
-                found.map_err(|error| format!("failed to read the durable state of {}: {error}", name(at)))?
-            {
-                lasts.insert((group, at), last);
-                leaders.insert((group, at), leader);
-                if entries.first().is_none_or(|(first, _)| first.index > 1) && last > 0 {
-                    self.purged.insert((group, at));
+            for log in found.map_err(|error| format!("failed to read the durable state of {}: {error}", name(at)))? {
+                lasts.insert((log.group, at), log.last);
+                if log.entries.first().is_none_or(|(first, _)| first.index > 1) && log.last > 0 {
+                    self.purged.insert((log.group, at));
                 }
-                logs.entry(group).or_default().push((at, entries));
+                logs.entry(log.group).or_default().push((at, log));
             }
         }
         for (group, logs) in &logs {
             for (number, (at, one)) in logs.iter().enumerate() {
                 for (other, two) in &logs[number + 1..] {
-                    matching(one, two).map_err(|place| {
+                    matching(&one.entries, &two.entries).map_err(|place| {
                         let (at, other) = (name(*at), name(*other));
                         format!("log matching: group {group} on {at} and {other} differs at {place} but agrees later")
                     })?;
                 }
             }
         }
-        self.stays(&lasts, &leaders, committed)?;
+        // A group that has left a machine has no log there.
+        self.held.retain(|member, _| lasts.contains_key(member));
+        for (group, logs) in &logs {
+            self.stays(*group, logs, committed.get(group).copied().unwrap_or(0))?;
+        }
         self.lost.retain(|id, _| cluster.lost.contains_key(id));
         for (id, disk) in &cluster.lost {
             self.lost.entry(*id).or_insert_with(|| {
@@ -106,47 +106,35 @@ impl Durable {
         Ok(())
     }
 
-    fn stays(
-        &mut self,
-        lasts: &BTreeMap<(GroupId, usize), u64>,
-        leaders: &BTreeMap<(GroupId, usize), (u64, u64)>,
-        committed: &BTreeMap<GroupId, u64>,
-    ) -> Result<(), String> {
-        for ((group, at), held) in &self.held {
-            // A group that has left the machine has no log there.
-            if let Some(last) = lasts.get(&(*group, *at)).filter(|last| *last < held) {
+    fn stays(&mut self, group: GroupId, logs: &[(usize, LogMarks)], committed: u64) -> Result<(), String> {
+        let newest = logs.iter().map(|(_, log)| log.leader).max();
+        for (at, LogMarks { last, leader, .. }) in logs {
+            if let Some(held) = self.held.remove(&(group, *at)).filter(|held| last < held) {
                 return Err(format!(
                     "what is durable stays: group {group} on {} had committed entries up to {held}, and ends at {last}",
                     name(*at)
                 ));
             }
+            // A partitioned leader has uncommitted entries at indexes where others have committed different ones. Only
+            // logs that end with the newest leader's entries are sure to hold the committed entries.
+            if Some(*leader) == newest {
+                self.held.insert((group, *at), committed.min(*last));
+            }
         }
-        // A partitioned leader has uncommitted entries at indexes where others have committed different ones. Only logs
-        // that end with the newest leader's entries are sure to hold the committed entries.
-        let newest =
-            |of: GroupId| leaders.iter().filter(|((group, _), _)| *group == of).map(|(_, leader)| *leader).max();
-        self.held = lasts
-            .iter()
-            .filter(|((group, at), _)| leaders.get(&(*group, *at)).copied() == newest(*group))
-            .map(|((group, at), last)| ((*group, *at), (*last).min(committed.get(group).copied().unwrap_or(0))))
-            .collect();
         Ok(())
     }
 }
 
-/// The entries of a log in order, each as its position and a hash of its content.
-type Entries = Vec<(Position, u64)>;
-
 /// Checks that two logs are identical up to their last common entry from the same leader. Otherwise returns the index
-/// at which they differ.
+/// at which they differ. Each entry is its position and a hash of its content.
 fn matching(one: &[(Position, u64)], two: &[(Position, u64)]) -> Result<(), u64> {
     let (Some((first, _)), Some((other, _))) = (one.first(), two.first()) else { return Ok(()) };
     let begin = first.index.max(other.index);
     let one = one.get((begin - first.index) as usize..).unwrap_or_default();
     let two = two.get((begin - other.index) as usize..).unwrap_or_default();
-    let mut pairs = one.iter().zip(two);
+    let pairs = one.iter().zip(two);
     let common = pairs.clone().rposition(|(one, two)| one.0 == two.0).map_or(0, |last| last + 1);
-    match pairs.by_ref().take(common).find(|(one, two)| one != two) {
+    match pairs.take(common).find(|(one, two)| one != two) {
         Some((differing, _)) => Err(differing.0.index),
         None => Ok(()),
     }
@@ -165,7 +153,7 @@ pub(super) fn log_of(disk: &SimulatedFiles) -> Option<Result<Vec<LogMarks>, Stri
 mod tests {
     use super::*;
 
-    fn log(first: u64, entries: &[(u64, u64)]) -> Entries {
+    fn log(first: u64, entries: &[(u64, u64)]) -> Vec<(Position, u64)> {
         let at = |(number, (term, hash)): (usize, &(u64, u64))| {
             (Position { term: *term, node: NodeId(1), index: first + number as u64 }, *hash)
         };

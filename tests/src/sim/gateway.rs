@@ -49,7 +49,7 @@ impl GatewayPlan {
             Membership::start(Client::new(seams.clone(), secret.clone()), None, self.seeds, seams.clone())
         });
         let replicates = self.plan.has(Kind::Sites);
-        let router = Router::new(membership.clone(), seams.clone(), RouterOptions::default());
+        let router = Router::new(membership, seams.clone(), RouterOptions::default());
         let keys = keys();
         let root = RootKey::new(keys.access, SigningSecret::new(keys.secret)).expect("a valid key");
         let listener = GatewayConfig::new(format!("{}:9000", self.name), root);
@@ -71,8 +71,8 @@ impl GatewayPlan {
         let AssembledGateway { server: _server, service, metrics, .. } =
             assemble(settings, router.clone(), seams.clone()).await.expect("the simulated port is free");
         if migrates {
-            workers
-                .spawn(MigrationJob::new(service.stores().clone(), seams.clock.clone(), day_ms).worker(seams.clone()));
+            let job = MigrationJob::new(service.stores().clone(), seams.clock.clone(), day_ms);
+            workers.spawn(job.worker(seams.clone()));
         }
         if let Some((targets, replicator)) = service.targets().cloned().zip(service.replicator()) {
             if replicates {
@@ -82,13 +82,10 @@ impl GatewayPlan {
                 workers.spawn(SiteJob::new(site).worker(seams.clone()));
             }
             if replicates || self.plan.has(Kind::Feed) {
-                workers.spawn(
-                    Delivery::new(router, targets, replicator, region, metrics.deliveries().clone(), seams.clone())
-                        .worker(),
-                );
+                let metrics = metrics.deliveries().clone();
+                workers.spawn(Delivery::new(router, targets, replicator, region, metrics, seams.clone()).worker());
             }
         }
-        let _membership = membership;
         std::future::pending().await
     }
 }

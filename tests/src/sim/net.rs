@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -29,6 +29,7 @@ const WINDOW: usize = 256 << 10;
 const RETRANSMIT_US: u64 = 200_000;
 /// The interval at which a pending connect checks whether its link has healed.
 const LOOK_AGAIN: Duration = Duration::from_millis(5);
+const NOWHERE: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(10, 0, 0, 1)), 1);
 
 /// The network. Clones share their state.
 #[derive(Clone)]
@@ -67,8 +68,8 @@ struct Stream {
 
 #[derive(Default)]
 struct Pipe {
+    /// Segments and the times at which they are due. None overtakes another.
     under_way: VecDeque<(u64, Bytes)>,
-    last_due: u64,
     arrived: VecDeque<Bytes>,
     bytes: usize,
     /// The time at which the writer's close arrives.
@@ -119,15 +120,11 @@ impl SimNet {
                 if idle || cut.iter().any(|link| link.0 == *from && link.1 == *to) {
                     continue;
                 }
-                let mut news = false;
                 while pipe.under_way.front().is_some_and(|(due, _)| *due <= now) {
                     pipe.arrived.extend(pipe.under_way.pop_front().map(|(_, bytes)| bytes));
-                    news = true;
                 }
-                if pipe.under_way.is_empty() && !pipe.ended && pipe.fin.is_some_and(|due| due <= now) {
-                    (pipe.ended, news) = (true, true);
-                }
-                if news {
+                pipe.ended |= pipe.under_way.is_empty() && pipe.fin.is_some_and(|due| due <= now);
+                if pipe.ended || !pipe.arrived.is_empty() {
                     pipe.reader.take().into_iter().for_each(Waker::wake);
                 }
             }
@@ -246,10 +243,6 @@ struct SimListener {
     address: String,
 }
 
-fn nowhere() -> SocketAddr {
-    SocketAddr::from((Ipv4Addr::new(10, 0, 0, 1), 1))
-}
-
 impl Listener for SimListener {
     fn accept(&self) -> BoxFuture<'_, io::Result<(Box<dyn Connection>, SocketAddr)>> {
         Box::pin(std::future::poll_fn(|cx| {
@@ -257,7 +250,7 @@ impl Listener for SimListener {
             let state = &mut *self.net.0.lock();
             let Some(queue) = state.listeners.get_mut(&self.address) else { return Poll::Pending };
             match queue.accepted.pop_front() {
-                Some(end) => Poll::Ready(Ok((Box::new(end) as Box<dyn Connection>, nowhere()))),
+                Some(end) => Poll::Ready(Ok((Box::new(end) as Box<dyn Connection>, NOWHERE))),
                 None => {
                     queue.waker = Some(cx.waker().clone());
                     Poll::Pending
@@ -267,7 +260,7 @@ impl Listener for SimListener {
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
-        Ok(nowhere())
+        Ok(NOWHERE)
     }
 }
 
@@ -322,8 +315,7 @@ impl AsyncWrite for End {
             pipe.writer = Some(cx.waker().clone());
             return Poll::Pending;
         }
-        pipe.last_due = pipe.last_due.max(due);
-        pipe.under_way.push_back((pipe.last_due, Bytes::copy_from_slice(&buf[..count])));
+        pipe.under_way.push_back((due, Bytes::copy_from_slice(&buf[..count])));
         pipe.bytes += count;
         Poll::Ready(Ok(count))
     }
@@ -343,8 +335,7 @@ impl End {
         let state = &mut *self.net.0.lock();
         let due = state.now_us + state.delay();
         if let Some(stream) = state.streams.get_mut(&self.id) {
-            let pipe = &mut stream.pipes[self.side];
-            pipe.fin.get_or_insert(due.max(pipe.last_due));
+            stream.pipes[self.side].fin.get_or_insert(due);
         }
     }
 }

@@ -32,10 +32,10 @@ impl Custody {
     pub(super) fn check_coding(&mut self, cluster: &Cluster, group: GroupId, before: &Shard) -> Result<(), String> {
         let shard = &self.groups[&group];
         let place = format!("group {group} at entry {}", shard.applied);
-        rules::check_change(before, shard).map_err(|violation| format!("{violation}, in {place}"))?;
+        let locate = |violation: String| format!("{violation}, in {place}");
+        rules::check_change(before, shard).map_err(locate)?;
         for blob in self.history.record(group, shard, |blob| self.uploads.began_as_fragments(blob)) {
-            self.check_coded_write(cluster, group, blob, before)
-                .map_err(|violation| format!("{violation}, in {place}"))?;
+            self.check_coded_write(cluster, group, blob, before).map_err(locate)?;
         }
         if shard.coding.changed == before.coding.changed {
             return Ok(());

@@ -55,10 +55,8 @@ impl Strike<'_, '_> {
             links.extend(links.clone().into_iter().map(|(from, to)| (to, from)));
         }
         links.iter().for_each(|(from, to)| self.site.cluster.net.cut(from, to));
-        Some(
-            Fault::new(event, ms)
-                .undone_by(move |cluster| links.iter().for_each(|(from, to)| cluster.net.mend(from, to))),
-        )
+        let fault = Fault::new(event, ms);
+        Some(fault.undone_by(move |cluster| links.iter().for_each(|(from, to)| cluster.net.mend(from, to))))
     }
 
     pub(super) fn weather(&mut self) -> Option<Fault> {

@@ -32,10 +32,8 @@ impl JobContext {
         self.archive.pause(true);
         self.switch(true).await?;
         let hanging = self.at_first_tick(|site| {
-            let at = site
-                .cluster
-                .with_role(SHARD, RaftRole::Follower)
-                .filter(|_| site.custody.history.paths.background > 0)?;
+            let has_coded = site.custody.history.paths.background > 0;
+            let at = site.cluster.with_role(SHARD, RaftRole::Follower).filter(|_| has_coded)?;
             site.cluster.machines[at].device.hangs = true;
             Some(at)
         });
@@ -91,10 +89,8 @@ impl JobContext {
         }
         if let Some((at, applied)) = stopped {
             self.note(format!("{} has missed the split", name(at)));
-            self.at_first_tick(move |site| {
-                (site.custody.groups[&SHARD].applied > applied + MISSED_ENTRIES).then_some(())
-            })
-            .await;
+            let missed_to = applied + MISSED_ENTRIES;
+            self.at_first_tick(move |site| (site.custody.groups[&SHARD].applied > missed_to).then_some(())).await;
             sleep(PURGE_INTERVAL).await;
             self.return_without_the_child(at).await;
         }

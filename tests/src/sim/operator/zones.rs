@@ -71,12 +71,9 @@ impl JobContext {
             return Err(format!("zones spread: the refused drain of {} has changed the layout", name(at)));
         }
         let worse = self.with_cluster(move |site| {
+            let loss = |voters: &[NodeId]| worst_loss(site.cluster, voters);
             let mut places = before.map.groups.iter().zip(after.map.groups);
-            places
-                .find(|(old, new)| {
-                    worst_loss(site.cluster, &new.voters).is_worse_than(worst_loss(site.cluster, &old.voters))
-                })
-                .map(|(_, new)| new)
+            places.find(|(old, new)| loss(&new.voters).is_worse_than(loss(&old.voters))).map(|(_, new)| new)
         });
         match worse.await {
             Some(place) => Err(format!(

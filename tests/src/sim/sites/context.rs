@@ -19,15 +19,16 @@ use tokio::time::sleep;
 use super::SCRIPT;
 use super::model::BucketModel;
 use super::plan::{SimSide, SitesPlan};
-use super::relay::SiteRelay;
+use super::relay::{RELAY_ADDRESS, SiteRelay};
 use super::whole::WholeSiteOperator;
 use super::writer::outcome_of;
 use crate::client::raw::{Call, Raw, Reply};
+use crate::client::sign::Keys;
 use crate::rng::Rng;
 use crate::sim::cluster::{SECRET, Volume, keys};
 use crate::sim::coding;
 use crate::sim::gateway::remote_shared;
-use crate::sim::handle::{Handle, bucket_name, text};
+use crate::sim::handle::{Handle, bucket_name, remote_spec, text};
 use crate::sim::journal::{ACKNOWLEDGED, Journal, OPERATIONS, Stage};
 use crate::sim::net::SimNet;
 use crate::sim::plan::Kind;
@@ -166,7 +167,8 @@ impl SitesContext {
     }
 
     /// Gives a site its credentials for the other one.
-    pub async fn add_remote(&self, side: SimSide, spec: RemoteSpec) {
+    pub async fn add_remote(&self, side: SimSide, keys: Keys, buckets: Option<String>) {
+        let spec = RemoteSpec { buckets, ..remote_spec(format!("https://{RELAY_ADDRESS}"), keys) };
         let site = self.site(side);
         let add = || async { remote::set(&site.admin, side.other().remote(), &spec, false).await.map_err(text) };
         self.until(&format!("add the remote at {side:?}"), add).await;

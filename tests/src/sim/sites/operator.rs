@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use futures::future::{join_all, join3};
-use holdfast::remote::RemoteSpec;
 use holdfast_gateway_sync::replication::control::OnDivergence;
 use holdfast_gateway_sync::replication::rules::ReplicationRules;
 use holdfast_wire::configuration::{Document, Versioning};
@@ -14,11 +13,10 @@ use http::Method;
 use super::context::{FORCED, PLANNED, SitesContext, beside};
 use super::plan::SimSide::{self, East, West};
 use super::plan::{RecoveryMethod, SitesAct};
-use super::relay::RELAY_ADDRESS;
 use super::writer::SitesWriter;
 use crate::client::raw::Call;
 use crate::sim::cluster::keys;
-use crate::sim::handle::{remote_spec, text};
+use crate::sim::handle::text;
 use crate::sim::journal::Stage;
 use crate::sim::retry::call;
 
@@ -68,8 +66,7 @@ impl SitesContext {
 
     pub(super) async fn connect_to_other(&self, side: SimSide) {
         let pairs = self.plan.pairs.iter().map(|names| [names[side as usize], names[side.other() as usize]].join("="));
-        let buckets = Some(pairs.collect::<Vec<_>>().join(","));
-        self.add_remote(side, RemoteSpec { buckets, ..remote_spec(format!("https://{RELAY_ADDRESS}"), keys()) }).await;
+        self.add_remote(side, keys(), Some(pairs.collect::<Vec<_>>().join(","))).await;
     }
 
     async fn follow_script(&self) -> Result<(), String> {
@@ -102,10 +99,8 @@ impl SitesContext {
         for [source, standby] in self.plan.pairs.iter().rev() {
             let start = || async {
                 let rules = ReplicationRules::everything(standby);
-                site.replicator
-                    .start(&*site.bucket(source).await?, rules, Some(West.remote()), false)
-                    .await
-                    .map_err(text)
+                let bucket = site.bucket(source).await?;
+                site.replicator.start(&bucket, rules, Some(West.remote()), false).await.map_err(text)
             };
             self.until("start replication", start).await;
         }

@@ -40,10 +40,8 @@ impl SitesContext {
         self.rest(2000, 3000).await;
         let after = self.settled(self.until("list the other site", || self.inspect(other)).await);
         if after != before {
-            return Err(format!(
-                "recovery sends nothing: after the {method:?}, {other:?} {}",
-                differences(&before, &after)
-            ));
+            let changes = differences(&before, &after);
+            return Err(format!("recovery sends nothing: after the {method:?}, {other:?} {changes}"));
         }
         if let Some(written) = written {
             return Err(format!("recovery sends nothing: after the {method:?}, {lost:?} has acknowledged {written:?}"));

@@ -194,7 +194,6 @@ async fn upload(client: &mut Raw, put: Call) -> Result<Reply, NoReply> {
     let stored = client.call(put.query("partNumber", 1).query("uploadId", &id)).await.ok();
     let etag = stored.and_then(|reply| reply.header("etag").map(xml::escape)).ok_or_else(unfinished)?;
     let part = format!("<Part><PartNumber>1</PartNumber><ETag>{etag}</ETag></Part>");
-    client
-        .call(post.query("uploadId", id).body(format!("<CompleteMultipartUpload>{part}</CompleteMultipartUpload>")))
-        .await
+    let parts = format!("<CompleteMultipartUpload>{part}</CompleteMultipartUpload>");
+    client.call(post.query("uploadId", id).body(parts)).await
 }

@@ -99,12 +99,7 @@ impl Simulation {
     }
 
     /// Checks that the median of `request` is within twice the healthy one plus 100 ms.
-    fn check_latency(
-        &mut self,
-        request: LoadRequest,
-        healthy: &[LoadSample],
-        now: &[LoadSample],
-    ) -> Result<(), String> {
+    fn check_latency(&self, request: LoadRequest, healthy: &[LoadSample], now: &[LoadSample]) -> Result<(), String> {
         let usual = median(healthy, request)?;
         let found = median(now, request)?;
         let comparison = format!("the median of {request:?} is {found:?}, and was {usual:?}");

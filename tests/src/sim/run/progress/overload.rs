@@ -98,7 +98,7 @@ impl Simulation {
         Ok(rate)
     }
 
-    fn check_rate(&mut self, plan: &OverloadPlan, samples: &[LoadSample], best_rate: f64) -> Result<(), String> {
+    fn check_rate(&self, plan: &OverloadPlan, samples: &[LoadSample], best_rate: f64) -> Result<(), String> {
         let uploads = samples.iter().filter(|sample| sample.request == LoadRequest::Put(plan.len));
         let count = |outcome: LoadOutcome| uploads.clone().filter(|sample| sample.outcome == outcome).count();
         let rate = count(LoadOutcome::Succeeded) as f64 * 1000.0 / plan.window_ms as f64;

@@ -47,10 +47,8 @@ impl Simulation {
         let sync_ms = [5, 400, 1000, 150, 2000][variant as usize % 5];
         let count = self.cluster.machines.len();
         let follower = (self.shard_leader()? + 1 + rng.below(count as u64 - 1) as usize) % count;
-        self.throttle(
-            if variant.is_multiple_of(3) { 0..count } else { follower..follower + 1 },
-            with_syncs_of(sync_ms),
-        );
+        let slow = if variant.is_multiple_of(3) { 0..count } else { follower..follower + 1 };
+        self.throttle(slow, with_syncs_of(sync_ms));
         self.start_load(load, &[LoadRequest::Put(SMALL); 3]);
         // The slow node has been noticed in some seeds, and not in others.
         self.observe(load, 500 + rng.below(10_000))?;
@@ -102,12 +100,9 @@ impl Simulation {
 
     /// The machine that leads the first shard. A transfer may be under way.
     fn shard_leader(&mut self) -> Result<usize, String> {
-        let mut leader = None;
-        self.until("the first shard has a leader", 10_000, |run| {
-            leader = run.cluster.leader_of(GroupId(1));
-            leader.is_some()
-        })?;
-        Ok(leader.expect("it was just found"))
+        let leader = |run: &Self| run.cluster.leader_of(GroupId(1));
+        self.until("the first shard has a leader", 10_000, |run| leader(run).is_some())?;
+        Ok(leader(self).expect("it was just found"))
     }
 }
 

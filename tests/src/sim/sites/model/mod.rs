@@ -146,9 +146,8 @@ impl BucketModel {
     ) -> Result<(), String> {
         let now = self.now();
         let ModelKey { states, sites } = &mut self.keys[key];
-        sites[side as usize]
-            .check_current(states, (began, now), seen)
-            .map_err(|found| describe(side, key, states, found))
+        let checked = sites[side as usize].check_current(states, (began, now), seen);
+        checked.map_err(|found| describe(side, key, states, found))
     }
 
     /// Checks a listing of all versions that began at the moment `began`.
@@ -186,11 +185,8 @@ impl BucketModel {
             // A write without a response could still take effect when its site is the primary again.
             if states.last().is_some_and(|last| last.acknowledged_ms.is_some()) {
                 key.states.push(first);
-                key.sites[primary as usize].raise_all(StateFloor {
-                    moment: self.started,
-                    state: 0,
-                    invariant: DURABLE,
-                });
+                let floor = StateFloor { moment: self.started, state: 0, invariant: DURABLE };
+                key.sites[primary as usize].raise_all(floor);
             }
         }
         missing

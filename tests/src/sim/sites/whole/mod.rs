@@ -19,9 +19,8 @@ use self::model::AccessModel;
 use super::context::{SitesContext, beside};
 use super::plan::SimSide::{self, East, West};
 use super::plan::SitesAct;
-use super::relay::RELAY_ADDRESS;
 use crate::client::sign::Keys;
-use crate::sim::handle::{remote_spec, text};
+use crate::sim::handle::text;
 use crate::sim::journal::Stage;
 
 /// The bucket that has the objects. The others come and go.
@@ -30,10 +29,6 @@ const BUCKET: &str = "photos";
 pub struct WholeSiteOperator {
     context: Arc<SitesContext>,
     model: Mutex<AccessModel>,
-}
-
-fn site_key() -> Keys {
-    Keys { access: SITE_USER.to_owned(), secret: "the secret of both sites".to_owned() }
 }
 
 impl WholeSiteOperator {
@@ -48,9 +43,10 @@ impl WholeSiteOperator {
     }
 
     async fn pair(&self) {
-        let (context, key) = (&self.context, site_key());
+        let context = &self.context;
+        let key = Keys { access: SITE_USER.to_owned(), secret: "the secret of both sites".to_owned() };
         for side in SimSide::BOTH {
-            context.add_remote(side, remote_spec(format!("https://{RELAY_ADDRESS}"), site_key())).await;
+            context.add_remote(side, key.clone(), None).await;
             context.until(&format!("create the site key at {side:?}"), || self.give_key(side, SITE_USER, &key)).await;
         }
         context.until("create the bucket", || self.create_bucket(East, BUCKET, false)).await;

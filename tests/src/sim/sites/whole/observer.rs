@@ -60,10 +60,8 @@ impl WholeSiteOperator {
             let recent = self.model.lock().guarded.clone();
             let Some(GuardedObject { name, revoked, standby }) = recent else { continue };
             if self.read(standby, &revoked, &name, turn / 4).await == Ok(StatusCode::OK) {
-                let key = revoked.access;
-                self.context
-                    .journal
-                    .report(Err(format!("{ACCESS_FOLLOWS}: {standby:?} has served {name} to the revoked {key}")));
+                let served = format!("{standby:?} has served {name} to the revoked {}", revoked.access);
+                self.context.journal.report(Err(format!("{ACCESS_FOLLOWS}: {served}")));
             }
         }
     }
