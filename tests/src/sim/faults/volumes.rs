@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use clap::ValueEnum;
 use holdfast_replica::file::{self, Files, SimulatedFiles};
 
 use super::{Fault, Strike, running};
@@ -24,7 +25,7 @@ const ASKED_MS: u64 = 1000;
 /// The time within which a node with a corrupt log must have tried to start, whatever other faults do.
 const REPORTED_MS: u64 = 20_000;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum DiskMishap {
     BlobsRolledBack,
     BlobsLost,
@@ -34,11 +35,6 @@ enum DiskMishap {
     BlobsUnmounted,
     BothRolledBack,
 }
-
-const MISHAPS: [DiskMishap; 7] = {
-    use DiskMishap::*;
-    [BlobsRolledBack, BlobsLost, DataRolledBack, BlobsSwapped, DataLost, BlobsUnmounted, BothRolledBack]
-};
 
 /// The log segments on a disk, oldest first.
 pub(in crate::sim) fn segments(disk: &SimulatedFiles) -> Vec<PathBuf> {
@@ -188,7 +184,7 @@ impl Strike<'_, '_> {
     /// written since, so no other fault begins meanwhile.
     pub(super) fn exchange_disks(&mut self) -> Option<Fault> {
         let at = self.expendable()?;
-        let mishap = *self.rng.pick(&MISHAPS);
+        let mishap = *self.rng.pick(DiskMishap::value_variants());
         let exclusive_ms = WRITING_MS + ROLLBACK_MS + if mishap == DiskMishap::BothRolledBack { ASKED_MS } else { 100 };
         self.exclude_others(exclusive_ms)?;
         self.excuse(at, exclusive_ms + ROLLBACK_MS);
@@ -202,22 +198,13 @@ impl Strike<'_, '_> {
         Some(taken.then(move |cluster, _| {
             let mishap = if has_written(cluster) { mishap } else { DiskMishap::BlobsUnmounted };
             let aging = Fault::new("the snapshot ages".to_owned(), ROLLBACK_MS);
-            Some(aging.then(move |cluster, rng| Some(restart_on_wrong_disks(cluster, at, mishap, snapshot, rng))))
+            Some(aging.then(move |cluster, rng| {
+                let right = mount_wrong_disks(cluster, at, mishap, snapshot);
+                let wrong = Fault::new(format!("{} restarts after {mishap:?}", name(at)), 300 + rng.below(700));
+                Some(wrong.then(move |cluster, rng| mend_disks(cluster, at, mishap, right, rng)))
+            }))
         }))
     }
-}
-
-fn restart_on_wrong_disks(
-    cluster: &mut Cluster,
-    at: usize,
-    mishap: DiskMishap,
-    snapshot: Volume,
-    rng: &mut Rng,
-) -> Fault {
-    cluster.take_down(at, 0);
-    let right = mount_wrong_disks(cluster, at, mishap, snapshot);
-    let fault = Fault::new(format!("{} restarts after the fault {mishap:?}", name(at)), 300 + rng.below(700));
-    fault.then(move |cluster, rng| mend_disks(cluster, at, mishap, right, rng))
 }
 
 /// The operator puts the `right` disks back, or gives up and mounts an empty one.
@@ -240,6 +227,7 @@ fn mend_disks(cluster: &mut Cluster, at: usize, mishap: DiskMishap, right: Volum
 
 /// Returns the disks that the machine had.
 fn mount_wrong_disks(cluster: &mut Cluster, at: usize, mishap: DiskMishap, snapshot: Volume) -> Volume {
+    cluster.take_down(at, 0);
     let (blobs, machine) = (Path::new(BLOBS), &cluster.machines[at]);
     let wrong = match mishap {
         DiskMishap::DataRolledBack | DiskMishap::BothRolledBack => Volume::of(snapshot.disk.fork(), snapshot.engine),

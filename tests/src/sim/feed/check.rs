@@ -89,6 +89,7 @@ pub struct History(pub BTreeMap<String, KeyHistory>);
 impl History {
     /// Decides from the final listing which of the writes with an unknown outcome have happened.
     pub fn settle(&mut self, listing: &Listing) -> Result<(), String> {
+        listing.keys().for_each(|key| _ = self.0.entry(key.clone()).or_default());
         for (key, history) in &mut self.0 {
             let listed = listing.get(key).copied();
             history.writes.extend(history.unknown.take().filter(|write| write.size == listed));
@@ -167,22 +168,6 @@ impl History {
     }
 }
 
-/// Checks *changes fit*: replaying a chain that spans the bucket's whole life yields the final listing.
-pub fn changes_fit(chain: &Chain, listing: &Listing) -> Result<(), String> {
-    if chain.expired || chain.writes_before > 0 {
-        return Ok(());
-    }
-    let replayed: BTreeMap<_, _> = chain.events.iter().map(|event| (&event.key, event.size)).collect();
-    let listed = listing.keys().filter(|key| key.starts_with(chain.prefix));
-    for key in listed.chain(replayed.keys().copied()) {
-        let (replayed, listed) = (replayed.get(key).copied().flatten(), listing.get(key).copied());
-        if replayed != listed {
-            return Err(format!("changes fit: the changes leave {key} with size {replayed:?}, but it has {listed:?}"));
-        }
-    }
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -255,8 +240,8 @@ mod tests {
             history.settle(&listing).unwrap();
             assert_eq!(history.told(&events(happened), 0), Ok(()));
             let chain = |pulled| Chain { events: events(pulled), ..Chain::default() };
-            assert_eq!(changes_fit(&chain(happened), &listing), Ok(()));
-            assert!(changes_fit(&chain(&happened[..happened.len() - 1]), &listing).is_err());
+            assert_eq!(history.pulled_once(&chain(happened)), Ok(()));
+            assert!(history.pulled_once(&chain(&happened[..happened.len() - 1])).is_err());
         }
         assert!(history(true).settle(&with_object).is_err());
     }
