@@ -65,6 +65,7 @@ struct State {
 pub struct PendingWrite {
     pub blob: BlobId,
     number: u64,
+    ack: AckMode,
     /// The deadline of the write, if it had been sent at once.
     name_by: Instant,
     uploaded_at: Instant,
@@ -151,21 +152,16 @@ impl Archive {
 
     /// A failed write guarantees nothing, and its key is not reused.
     async fn put(&self, ack: AckMode, stall: Duration) {
-        let Some(pending) = self.upload(self.next_number(1)).await else { return };
+        let Some(pending) = self.upload(self.next_number(1), ack).await else { return };
         while pending.uploaded_at.elapsed() < stall && self.target().0.journal.stage() < Stage::Finishing {
             sleep(RETRY_DELAY).await;
         }
-        self.commit_with(pending, ack).await;
+        self.commit(pending).await;
     }
 
     /// Uploads a blob that is large enough to be coded, even while the archive is paused. Returns `None` if that fails.
     pub async fn upload_large(&self) -> Option<PendingWrite> {
-        self.upload(self.next_number(self.large_every()?)).await
-    }
-
-    /// Sends the write that references an uploaded blob.
-    pub async fn commit(&self, pending: PendingWrite) {
-        self.commit_with(pending, AckMode::Majority).await;
+        self.upload(self.next_number(self.large_every()?), AckMode::Majority).await
     }
 
     fn next_number(&self, multiple_of: u64) -> u64 {
@@ -178,7 +174,7 @@ impl Archive {
         self.0.lock().target.clone().expect("the bucket is created before the first upload")
     }
 
-    async fn upload(&self, number: u64) -> Option<PendingWrite> {
+    async fn upload(&self, number: u64, ack: AckMode) -> Option<PendingWrite> {
         let (Handle { router, plan, .. }, bucket) = self.target();
         let body = Body::from(body::make(number, self.len_of(number)));
         // The lowest three bits of the seed select the script.
@@ -186,10 +182,11 @@ impl Archive {
             true => upload_through_leader(&router, &bucket, number, body).await?,
             false => router.upload(&bucket, &key(number), body).await.ok()?,
         };
-        Some(PendingWrite { number, blob: uploaded.id, name_by: uploaded.name_by, uploaded_at: Instant::now() })
+        Some(PendingWrite { number, ack, blob: uploaded.id, name_by: uploaded.name_by, uploaded_at: Instant::now() })
     }
 
-    async fn commit_with(&self, PendingWrite { number, blob, name_by, uploaded_at }: PendingWrite, ack: AckMode) {
+    /// Sends the write that references an uploaded blob.
+    pub async fn commit(&self, PendingWrite { number, ack, blob, name_by, uploaded_at }: PendingWrite) {
         let (Handle { router, .. }, bucket) = self.target();
         let key = key(number);
         let put = PutObject {

@@ -60,8 +60,8 @@ impl Host {
         self.runtime.as_ref().expect("the host runs").spawn(work)
     }
 
-    pub fn spawn_local(&mut self, work: impl Future<Output = ()> + 'static) {
-        self.local.get_or_insert_default().spawn_local(work);
+    pub fn spawn_local<T: 'static>(&mut self, work: impl Future<Output = T> + 'static) -> JoinHandle<T> {
+        self.local.get_or_insert_default().spawn_local(work)
     }
 
     /// Runs `work` with the clock of the process. Outside of its runtime, `Instant::now` is the real time.

@@ -35,7 +35,6 @@ impl SourceStore {
         self.host.kill();
         let config = NodeConfig {
             name: SOURCE.to_owned(),
-            data: "/data".into(),
             blobs: None,
             peers: vec![(SOURCE.to_owned(), PEER_ADDRESS.to_owned())],
             listen: PEER_ADDRESS.to_owned(),

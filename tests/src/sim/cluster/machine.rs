@@ -157,15 +157,7 @@ impl Cluster {
         let [zone, machine] = self.plan.domain(at);
         let zone = zone.map(|zone| format!("zone-{zone}")).unwrap_or_default();
         let machine = machine.map(|machine| format!("machine-{machine}")).unwrap_or_default();
-        NodeConfig {
-            name,
-            data: "/data".into(),
-            zone,
-            machine,
-            listen: address.clone(),
-            address,
-            ..self.config.clone()
-        }
+        NodeConfig { name, zone, machine, listen: address.clone(), address, ..self.config.clone() }
     }
 
     /// Starts a replica that is not running.

@@ -99,6 +99,7 @@ fn node_template(plan: &Plan) -> NodeConfig {
     let gc_every = Duration::from_millis(plan[Setting::CollectMs]);
 
     NodeConfig {
+        data: "/data".into(),
         blobs: plan.has(Kind::BlobDisk).then(|| BLOBS.into()),
         peers: (0..plan[Setting::Peers] as usize).map(peer).collect(),
         secret: ClusterSecret::new(SECRET),

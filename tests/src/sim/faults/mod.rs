@@ -11,7 +11,7 @@ mod volumes;
 use holdfast_wire::heartbeat::RaftRole;
 
 pub(super) use self::volumes::segments;
-use super::cluster::{Cluster, ClusterAccess, RunState};
+use super::cluster::{Cluster, ClusterAccess};
 use super::journal::{FAULTS, Stage};
 use super::plan::{Kind, Plan, Setting};
 use crate::rng::Rng;
@@ -111,8 +111,7 @@ impl Strike<'_, '_> {
 }
 
 fn running(cluster: &Cluster) -> Vec<usize> {
-    let runs = |at: &usize| cluster.machines[*at].run_state == RunState::Enabled && cluster.machines[*at].host.runs();
-    (0..cluster.machines.len()).filter(runs).collect()
+    cluster.enabled_machines().filter(|at| cluster.machines[*at].host.runs()).collect()
 }
 
 fn leaders(cluster: &Cluster) -> Vec<usize> {

@@ -67,13 +67,11 @@ impl Webhook {
         let gaps = (records.len() - events.len()) as u64;
         let phase = self.feed.log.lock().phase;
         let reaction = self.behaviour.lock().react(phase, self.feed.limit, &events);
-        let mut response = Response::default();
         match reaction {
             Reaction::Confirm(delay) => sleep(delay).await,
             Reaction::Disconnect => {}
             Reaction::Refuse(status) => {
-                *response.status_mut() = status;
-                return Ok(response);
+                return Response::builder().status(status).body("".into()).map_err(io::Error::other);
             }
         }
         self.feed.handle.journal.record(Kind::Feed);
@@ -82,7 +80,7 @@ impl Webhook {
         log.gaps += gaps;
         match reaction {
             Reaction::Disconnect => Err(io::ErrorKind::ConnectionAborted.into()),
-            Reaction::Confirm(_) | Reaction::Refuse(_) => Ok(response),
+            Reaction::Confirm(_) | Reaction::Refuse(_) => Ok(Response::default()),
         }
     }
 }

@@ -32,7 +32,8 @@ impl Client {
             23..26 if self.plan.has(Kind::Versions) && !self.plan.has(Kind::Locks) => {
                 let versioning = *self.rng.pick(&[Versioning::Enabled, Versioning::Enabled, Versioning::Suspended]);
                 self.is_versioned = true;
-                self.configure(BucketChange::Versioning(versioning)).await;
+                // The model does not depend on the outcome.
+                let _ = self.handle.configure(BUCKET, BucketChange::Versioning(versioning)).await;
                 Ok(())
             }
             26..30 if self.plan.has(Kind::Tenants) => self.intrude(&key).await,
@@ -44,17 +45,13 @@ impl Client {
         }
     }
 
-    /// The model does not depend on the outcome.
-    async fn configure(&mut self, change: BucketChange) {
-        let _ = self.handle.configure(BUCKET, change).await;
-    }
-
     pub(super) async fn note_quota_refusal(&mut self, key: &str) -> Result<(), String> {
         self.expect_unchanged("quota", key).await?;
         self.journal.record(Kind::Quota);
 
         self.quota_refusals += 1;
-        self.configure(bucket::quota(self.quota_refusals)).await;
+        // The model does not depend on the outcome.
+        let _ = self.handle.configure(BUCKET, bucket::quota(self.quota_refusals)).await;
         Ok(())
     }
 

@@ -36,7 +36,39 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Starts jobs until the faults end, and waits for them and for all moves of replicas.
 pub async fn run(handle: Handle, archive: Archive, backups: Arc<Mutex<Backups>>) -> Result<(), String> {
-    JobContext { admin: handle.admin.cluster.clone(), handle, archive, backups, job: None }.work().await
+    let context = JobContext { admin: handle.admin.cluster.clone(), handle, archive, backups, job: None };
+    let plan = &context.handle.plan;
+    let mut rng = plan.rng("operator");
+    let mut running = JoinSet::new();
+    for job in plan.kinds(|kind| matches!(kind, Kind::Split | Kind::Recode | Kind::Rearrange)) {
+        running.spawn(context.clone().run_job(job, Rng::new(rng.next_u64())));
+    }
+
+    let mut jobs = plan.kinds(Kind::is_drawn_job);
+    sleep(Duration::from_millis(rng.below(500))).await;
+    while !jobs.is_empty() && !context.is_ending() {
+        let job = *rng.pick(&jobs);
+        // There are not enough machines for a second one.
+        jobs.retain(|other| job != Kind::Turnover || *other != job);
+        running.spawn(context.clone().run_job(job, Rng::new(rng.next_u64())));
+        context.rest(100 + rng.below(plan[Setting::JobMs])).await;
+    }
+    running.join_all().await;
+
+    while !context.is_ending() || !context.with_cluster(|site| site.calm).await {
+        sleep(POLL_INTERVAL).await;
+    }
+    context.await_moves().await;
+
+    let has_damage = context.with_cluster(|site| !site.cluster.decayed.is_empty()).await;
+    if plan.has(Kind::Restore) || has_damage && plan.has(Kind::Backup) {
+        context.await_rest().await;
+        context.back_up().await.map_err(|error| format!("commands hold: without faults, a backup fails: {error}"))?;
+    }
+    if has_damage {
+        context.scrub().await;
+    }
+    Ok(())
 }
 
 /// The context that all jobs use.
@@ -106,40 +138,6 @@ impl JobContext {
             other => unreachable!("{other} is not a job"),
         }
         self.handle.journal.report(outcome);
-    }
-
-    async fn work(self) -> Result<(), String> {
-        let mut rng = self.handle.plan.rng("operator");
-        let mut running = JoinSet::new();
-        for job in self.handle.plan.kinds(|kind| matches!(kind, Kind::Split | Kind::Recode | Kind::Rearrange)) {
-            running.spawn(self.clone().run_job(job, Rng::new(rng.next_u64())));
-        }
-
-        let mut jobs = self.handle.plan.kinds(Kind::is_drawn_job);
-        sleep(Duration::from_millis(rng.below(500))).await;
-        while !jobs.is_empty() && !self.is_ending() {
-            let job = *rng.pick(&jobs);
-            // There are not enough machines for a second one.
-            jobs.retain(|other| job != Kind::Turnover || *other != job);
-            running.spawn(self.clone().run_job(job, Rng::new(rng.next_u64())));
-            self.rest(100 + rng.below(self.handle.plan[Setting::JobMs])).await;
-        }
-        running.join_all().await;
-
-        while !self.is_ending() || !self.with_cluster(|site| site.calm).await {
-            sleep(POLL_INTERVAL).await;
-        }
-        self.await_moves().await;
-
-        let has_damage = self.with_cluster(|site| !site.cluster.decayed.is_empty()).await;
-        if self.handle.plan.has(Kind::Restore) || has_damage && self.handle.plan.has(Kind::Backup) {
-            self.await_rest().await;
-            self.back_up().await.map_err(|error| format!("commands hold: without faults, a backup fails: {error}"))?;
-        }
-        if has_damage {
-            self.scrub().await;
-        }
-        Ok(())
     }
 
     /// Waits until every group has the voters that the map gives it.

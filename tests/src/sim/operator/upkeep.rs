@@ -13,7 +13,6 @@ use holdfast_replica::protocol::SCRUB;
 use holdfast_wire::id::GroupId;
 use holdfast_wire::scrub::{ScrubCommand, ScrubState};
 use holdfast_wire::split::SplitRequest;
-use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 use super::JobContext;
@@ -91,15 +90,11 @@ impl JobContext {
         let began_ms = self.handle.now_ms();
         let archived = self.archive.acknowledged();
 
-        let (done, outcome) = oneshot::channel();
         let arguments = (self.admin.clone(), files.clone(), seams.clone());
-        self.with_cluster(move |site| {
-            let created = backup_simulation::create(arguments.0, arguments.1, arguments.2);
-            site.cluster.clients.spawn_local(async move { drop(done.send(created.await)) });
-        })
-        .await;
+        let create = move || backup_simulation::create(arguments.0, arguments.1, arguments.2);
+        let task = self.with_cluster(move |site| site.cluster.clients.spawn_local(create())).await;
         self.handle.journal.wait("backup", "it has not ended");
-        let outcome = outcome.await.expect("the clients' host is never killed");
+        let outcome = task.await.expect("the clients' host is never killed");
         self.conclude("backup", &format!("{outcome:?}"));
 
         let created = outcome.map_err(text)?;

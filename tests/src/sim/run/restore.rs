@@ -79,11 +79,8 @@ impl Simulation {
             let now_ms = self.cluster.now_ms();
             if loss_ms.take_if(|ms| *ms <= now_ms).is_some() {
                 let at = rng.below(nodes) as usize;
-                self.journal.note(format!(
-                    "{} has restored {} files, and loses its disk",
-                    name(at),
-                    self.cluster.blob_files(at).len()
-                ));
+                let files = self.cluster.blob_files(at).len();
+                self.journal.note(format!("{} has restored {files} files, and loses its disk", name(at)));
                 self.cluster.take_down(at, rng.below(700));
                 self.cluster.wipe(at);
                 self.journal.count(FAULTS, 1);

@@ -33,8 +33,7 @@ impl Simulation {
             other => unreachable!("{other} has no script"),
         }
 
-        let machines = 0..self.cluster.machines.len();
-        self.cluster.unthrottle(machines);
+        self.cluster.unthrottle(0..self.cluster.machines.len());
         self.cluster.machines.iter_mut().for_each(|machine| machine.down_until_ms = 0);
         self.drain(&load)?;
         self.until("every replica is ready", WHOLE_WITHIN, |run| run.cluster.is_ready())?;
