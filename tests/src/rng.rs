@@ -1,6 +1,6 @@
 //! A small seeded generator (splitmix64), so that a run can be repeated from its seed.
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Rng(u64);
 
 impl Rng {

@@ -119,6 +119,7 @@ fn leaders(cluster: &Cluster) -> Vec<usize> {
     (0..cluster.machines.len()).filter(leads).collect()
 }
 
+#[derive(Default)]
 pub struct Adversary {
     rng: Rng,
     /// The faults that have not been tried in this round.
@@ -141,19 +142,7 @@ pub struct Adversary {
 
 impl Adversary {
     pub(super) fn new(plan: &Plan) -> Self {
-        Self {
-            rng: plan.rng("faults"),
-            deck: Vec::new(),
-            postponed: Vec::new(),
-            active: Vec::new(),
-            next_ms: 0,
-            recorded_ms: 0,
-            burst_left: 0,
-            is_counted: false,
-            awaits_calm: false,
-            disturbed: (0, 0),
-            was_splitting: false,
-        }
+        Self { rng: plan.rng("faults"), ..Self::default() }
     }
 
     /// Whether no fault is active.
