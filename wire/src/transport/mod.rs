@@ -31,7 +31,7 @@ pub use log_throttle::LogThrottle;
 pub use remote::{CALL, RemoteReplica, read_call, serve_call};
 pub use server::{IdentityProvider, PeerHandler, serve};
 pub use shared::SHARED_MAX;
-pub use waiting_room::{Seat, SeatInUse, WaitingRoom};
+pub use waiting_room::{Seat, WaitingRoom};
 
 /// Exposes the wire format to fuzz targets.
 #[cfg(feature = "fuzzing")]
