@@ -137,16 +137,6 @@ impl AdmissionGate {
         }
         Ok(AdmissionPermit { gate: self.clone(), bytes })
     }
-
-    /// The number of requests in flight.
-    pub fn requests(&self) -> u64 {
-        self.requests.load(Ordering::Relaxed)
-    }
-
-    /// The number of bytes that their bodies may pin.
-    pub fn bytes(&self) -> u64 {
-        self.bytes.load(Ordering::Relaxed)
-    }
 }
 
 /// Adds `amount` unless that would exceed `limit`.
@@ -188,17 +178,18 @@ mod tests {
     fn places_are_limited_and_given_back() {
         let limits = Limits { max_in_flight: 3, max_in_flight_bytes: 280, body_window: 100, ..Limits::default() };
         let gate = Arc::new(AdmissionGate::new(&limits));
+        let in_flight = || (gate.requests.load(Ordering::Relaxed), gate.bytes.load(Ordering::Relaxed));
         let one = gate.admit(Some(1000)).unwrap();
         let two = gate.admit(None).unwrap();
-        assert_eq!((gate.requests(), gate.bytes()), (2, 200));
+        assert_eq!(in_flight(), (2, 200));
         assert_eq!(gate.admit(Some(81)).unwrap_err().cause, RefusalCause::InFlightBytes);
         let large = gate.admit(Some(100)).unwrap_err();
         assert_eq!(large.cause, RefusalCause::InFlightBytes, "large bodies leave room for small ones");
         let three = gate.admit(Some(80)).unwrap();
         assert_eq!(gate.admit(Some(0)).unwrap_err().cause, RefusalCause::InFlight);
         drop((one, three));
-        assert_eq!((gate.requests(), gate.bytes()), (1, 100));
+        assert_eq!(in_flight(), (1, 100));
         drop(two);
-        assert_eq!((gate.requests(), gate.bytes()), (0, 0));
+        assert_eq!(in_flight(), (0, 0));
     }
 }
