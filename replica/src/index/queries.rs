@@ -5,15 +5,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::heartbeat::Layout;
-use holdfast_wire::id::{BlobId, BucketId, BucketName, ClusterId, Epoch, ObjectKey, UploadId};
-use holdfast_wire::object::{Object, Part, Upload};
+use holdfast_wire::id::{BlobId, BucketId, BucketName, ClusterId, Epoch, ObjectKey};
+use holdfast_wire::object::Object;
 use holdfast_wire::placement::HashRange;
 use holdfast_wire::remote::Remotes;
-use holdfast_wire::request::{ListObjects, ListPage, ListUploads, ListVersions, VersionPage};
 use holdfast_wire::split::Split;
 use holdfast_wire::usage::BucketUsage;
 
-use super::{ActiveSplit, Index, IndexError, Lineage, RetainedUsage, RootRecord, UploadPage, Usage};
+use super::{ActiveSplit, Index, IndexError, Lineage, RetainedUsage, RootRecord, Usage};
 
 impl Index {
     pub fn bucket(&self, bucket: BucketId) -> Option<Arc<Bucket>> {
@@ -111,33 +110,6 @@ impl Index {
     /// [`IndexReader`](super::IndexReader).
     pub fn inline_body(&self, number: u64) -> Result<Option<Bytes>, IndexError> {
         self.reader().inline_body(number)
-    }
-
-    /// See [`IndexReader::list`](super::IndexReader::list).
-    pub fn list(&self, list: &ListObjects) -> Result<ListPage, IndexError> {
-        self.reader().list(list)
-    }
-
-    /// See [`IndexReader::list_versions`](super::IndexReader::list_versions).
-    pub fn list_versions(&self, list: &ListVersions) -> Result<VersionPage, IndexError> {
-        self.reader().list_versions(list)
-    }
-
-    /// See [`IndexReader::list_uploads`](super::IndexReader::list_uploads).
-    pub fn list_uploads(&self, list: &ListUploads) -> Result<UploadPage, IndexError> {
-        self.reader().list_uploads(list)
-    }
-
-    /// See [`IndexReader::list_parts`](super::IndexReader::list_parts).
-    pub fn list_parts(
-        &self,
-        bucket: BucketId,
-        key: &ObjectKey,
-        upload: UploadId,
-        after: u16,
-        limit: u32,
-    ) -> Result<Option<(Upload, Vec<Part>, bool)>, IndexError> {
-        self.reader().list_parts(bucket, key, upload, after, limit)
     }
 
     /// See [`IndexReader::blobs`](super::IndexReader::blobs).

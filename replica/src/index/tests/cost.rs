@@ -71,7 +71,7 @@ fn cost() {
     let mut list = list("", None, 1000);
     measure("list page of 1000", OBJECTS / 1000, || {
         for _ in 0..OBJECTS / 1000 {
-            let page = index.list(&list).unwrap();
+            let page = index.reader().list(&list).unwrap();
             assert_eq!(page.objects.len(), 1000);
             list.after = ListFrom::After(page.objects.last().unwrap().0.clone());
         }
@@ -79,7 +79,7 @@ fn cost() {
     let list = support::list("logs/2026/", Some("/"), 1000);
     measure("list 1000 common prefixes", 20, || {
         for _ in 0..20 {
-            assert_eq!(index.list(&list).unwrap().prefixes.len(), 1000);
+            assert_eq!(index.reader().list(&list).unwrap().prefixes.len(), 1000);
         }
     });
     measure("snapshot row", OBJECTS * 2, || index.snapshot().chunks().map(|chunk| chunk.unwrap().len()).sum::<usize>());

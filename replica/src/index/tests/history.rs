@@ -329,7 +329,7 @@ fn a_rewind_shares_blobs_causes_events_and_removes_no_locked_version() {
     let changes: Vec<_> = pull_all(&shard.index, BUCKET, seen).into_iter().map(|change| change.kind).collect();
     assert_eq!(changes, [ChangeKind::Put, ChangeKind::Covered]);
     assert_eq!(shard.index.references(BlobId(7)).unwrap(), 2);
-    assert_eq!(shard.index.list_versions(&list_versions()).unwrap().versions.len(), 5);
+    assert_eq!(shard.index.reader().list_versions(&list_versions()).unwrap().versions.len(), 5);
     assert!(shard.index.object(BUCKET, &key("a")).unwrap().unwrap().detail.lock.retention.is_some());
 }
 

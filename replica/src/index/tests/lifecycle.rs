@@ -81,7 +81,7 @@ impl Shard {
     /// Keys with `+` for each version and `-` for each marker, newest first.
     fn held(&self) -> Vec<String> {
         let mut held: Vec<String> = Vec::new();
-        for version in self.index.list_versions(&list_versions()).unwrap().versions {
+        for version in self.index.reader().list_versions(&list_versions()).unwrap().versions {
             let sign = if version.summary.marker { '-' } else { '+' };
             match held.last_mut() {
                 Some(last) if !version.latest => last.push(sign),
@@ -284,7 +284,7 @@ fn uploads_go_with_their_parts() {
     shard.log.apply(&shard.index, 40, abort("up/b", 2));
     assert_eq!(shard.expire(1999), (0, 0, 0, 0));
     assert_eq!(shard.expire(2000), (0, 0, 0, 1));
-    let open = shard.index.list_uploads(&list_uploads("")).unwrap().uploads;
+    let open = shard.index.reader().list_uploads(&list_uploads("")).unwrap().uploads;
     assert_eq!(open.len(), 1);
     assert_eq!(shard.index.references(BlobId(7)).unwrap(), 0);
 }
@@ -302,7 +302,7 @@ fn no_rows_are_left_of_what_went_otherwise() {
     shard.delete(20, "k");
     shard.log.apply(&shard.index, 30, create_upload("k", 1));
     shard.log.apply(&shard.index, 31, abort("k", 1));
-    let keys = shard.index.list_versions(&list_versions()).unwrap().versions.into_iter().map(|version| {
+    let keys = shard.index.reader().list_versions(&list_versions()).unwrap().versions.into_iter().map(|version| {
         let summary = version.summary;
         let key = key(&version.key);
         holdfast_wire::request::DeleteKey { key, version: Some(summary.version()), condition: Default::default() }

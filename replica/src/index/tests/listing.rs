@@ -28,7 +28,7 @@ fn a_common_prefix_costs_the_same_whatever_it_holds() {
     }
     log.apply(&index, 2, put("top", inline("")));
     engine.take_counts();
-    let page = index.list(&list("", Some("/"), 1000)).unwrap();
+    let page = index.reader().list(&list("", Some("/"), 1000)).unwrap();
     assert_eq!(
         (page.prefixes, page.objects.len(), page.more),
         (vec!["0/".into(), "1/".into(), "2/".into(), "3/".into()], 1, false)
@@ -48,7 +48,7 @@ fn markers_need_not_exist_and_other_buckets_do_not_show() {
         log.apply(&index, 2, put(name, inline("")));
     }
     let names = |after: ListFrom, prefix: &str, delimiter: Option<&str>| {
-        let page = index.list(&ListObjects { after, ..list(prefix, delimiter, 10) }).unwrap();
+        let page = index.reader().list(&ListObjects { after, ..list(prefix, delimiter, 10) }).unwrap();
         let mut names: Vec<String> = page.objects.into_iter().map(|(name, _)| name).collect();
         names.extend(page.prefixes);
         names.sort();
@@ -61,7 +61,7 @@ fn markers_need_not_exist_and_other_buckets_do_not_show() {
     assert_eq!(names(ListFrom::AfterPrefix("b/".into()), "", Some("/")), ["c"]);
     assert_eq!(names(ListFrom::After("z".into()), "", None), [""; 0]);
     assert_eq!(names(ListFrom::After("b".into()), "a", None), [""; 0]);
-    let nothing = index.list(&list("", None, 0)).unwrap();
+    let nothing = index.reader().list(&list("", None, 0)).unwrap();
     assert!(nothing.objects.is_empty() && !nothing.more);
 }
 
@@ -74,7 +74,7 @@ fn uploads_are_listed_by_key_then_time_then_id() {
     let ids = |after: Option<(&str, Option<u128>)>, delimiter: Option<&str>, limit: u32| {
         let after = after.map(|(key, id)| (key.to_owned(), id.map(UploadId)));
         let delimiter = delimiter.map(str::to_owned);
-        let page = index.list_uploads(&ListUploads { after, delimiter, limit, ..list_uploads("") }).unwrap();
+        let page = index.reader().list_uploads(&ListUploads { after, delimiter, limit, ..list_uploads("") }).unwrap();
         (page.uploads.iter().map(|upload| upload.id.0).collect::<Vec<_>>(), page.prefixes, page.more)
     };
     assert_eq!(ids(None, None, 10), (vec![2, 5, 1, 3, 6, 4], vec![], false));
@@ -85,7 +85,7 @@ fn uploads_are_listed_by_key_then_time_then_id() {
     assert_eq!(ids(Some(("a/", None)), Some("/"), 10), (vec![4], vec![], false));
     assert_eq!(ids(Some(("a", Some(99))), None, 2), (vec![2, 5], vec![], true), "a marker that has ended");
     assert_eq!(ids(Some(("b", Some(4))), None, 2), (vec![], vec![], false));
-    let page = index.list_uploads(&list_uploads("a/")).unwrap();
+    let page = index.reader().list_uploads(&list_uploads("a/")).unwrap();
     assert_eq!(page.uploads.iter().map(|upload| upload.id.0).collect::<Vec<_>>(), [3, 6]);
 }
 

@@ -210,7 +210,8 @@ fn the_longest_key_metadata_and_tags_are_stored_a_few_times_and_only_the_key_is_
     shard.measure_write("PutObject over it", Growth::Constant, put());
     shard.measure("HeadObject", Growth::Constant, |shard| shard.find(&name, None).unwrap());
     shard.measure_write("PutObjectTagging", Growth::Constant, set_tags(&name, longest_tags()));
-    let page = shard.measure("ListObjects", Growth::Constant, |shard| shard.index.list(&list("", None, 1)).unwrap());
+    let page =
+        shard.measure("ListObjects", Growth::Constant, |shard| shard.index.reader().list(&list("", None, 1)).unwrap());
     shard.measure_write("DeleteObject", Growth::Constant, delete(&[&name]));
 
     for Cost { step, counts, response_bytes, .. } in &shard.costs {

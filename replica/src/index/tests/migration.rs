@@ -55,7 +55,8 @@ impl Side {
     }
 
     fn versions(&self, name: &str) -> Vec<Summary> {
-        let page = self.index.list_versions(&ListVersions { prefix: name.to_owned(), ..list_versions() }).unwrap();
+        let page =
+            self.index.reader().list_versions(&ListVersions { prefix: name.to_owned(), ..list_versions() }).unwrap();
         page.versions.into_iter().map(|listed| listed.summary).collect()
     }
 

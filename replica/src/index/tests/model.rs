@@ -309,7 +309,8 @@ impl Model {
             }
         }
         for (id, (name, parts)) in &self.uploads {
-            let (_, listed, more) = index.list_parts(BucketId(1), &key(name), UploadId(*id), 0, 1000).unwrap().unwrap();
+            let (_, listed, more) =
+                index.reader().list_parts(BucketId(1), &key(name), UploadId(*id), 0, 1000).unwrap().unwrap();
             assert_eq!(
                 listed.iter().map(|part| part.number).collect::<Vec<_>>(),
                 parts.keys().copied().collect::<Vec<_>>()
@@ -317,7 +318,7 @@ impl Model {
             assert!(!more);
         }
         let open: BTreeSet<u128> =
-            index.list_uploads(&list_uploads("")).unwrap().uploads.iter().map(|upload| upload.id.0).collect();
+            index.reader().list_uploads(&list_uploads("")).unwrap().uploads.iter().map(|upload| upload.id.0).collect();
         assert_eq!(open, self.uploads.keys().copied().collect());
     }
 }
@@ -327,7 +328,7 @@ fn pages(index: &Index, prefix: &str, delimiter: Option<&str>, limit: u32) -> Ve
     let mut ask = ListObjects { limit, ..list(prefix, delimiter, limit) };
     let mut all = Vec::new();
     loop {
-        let page = index.list(&ask).unwrap();
+        let page = index.reader().list(&ask).unwrap();
         let mut listed: Vec<(String, bool)> = page.objects.into_iter().map(|(name, _)| (name, false)).collect();
         listed.extend(page.prefixes.into_iter().map(|prefix| (prefix, true)));
         listed.sort();

@@ -201,7 +201,7 @@ fn parts_are_copied_of_the_version_that_was_seen() {
     for (number, from) in [(1, first), (2, second), (3, current)] {
         assert!(!matches!(part(number, from), CommandOutcome::Written(WriteOutcome::Refused(_))), "{from}");
     }
-    let (_, parts, _) = index.list_parts(BucketId(1), &key("u"), UploadId(7), 0, 9).unwrap().unwrap();
+    let (_, parts, _) = index.reader().list_parts(BucketId(1), &key("u"), UploadId(7), 0, 9).unwrap().unwrap();
     let found: Vec<_> = parts.iter().map(|part| (part.size, part.checksum.is_some(), &part.etag[..])).collect();
     assert_eq!(
         found,
@@ -238,7 +238,7 @@ fn a_marker_is_as_old_as_its_delete_and_the_buckets_owners() {
     let put = PutObject { owner: "ann".to_owned(), ..put_object("a", inline("1")) };
     log.apply(&index, 2, Command::Write(Write::Put(put)));
     log.apply(&index, 30, delete(&["a"]));
-    let versions = index.list_versions(&list_versions()).unwrap().versions;
+    let versions = index.reader().list_versions(&list_versions()).unwrap().versions;
     let shown: Vec<_> = versions.iter().map(|version| &version.summary).collect();
     let shown: Vec<_> = shown.iter().map(|shown| (shown.marker, shown.modified_ms, &shown.owner[..])).collect();
     assert_eq!(shown, [(true, 30, "me"), (false, 2, "ann")]);

@@ -116,7 +116,7 @@ impl Step {
             Self::Forget => Command::Forget { before_ms: at / 2 },
             Self::Collect => Command::Collect { before_ms: at / 2 },
             Self::Remove => {
-                let objects = index.list(&list("", None, 1000)).unwrap().objects;
+                let objects = index.reader().list(&list("", None, 1000)).unwrap().objects;
                 let names: Vec<&str> = objects.iter().map(|(name, _)| name.as_str()).collect();
                 let frozen = Bucket { state: BucketState::Deleting, revision: 3, ..home(1) };
                 return vec![
@@ -192,7 +192,7 @@ fn follow(ready: &mut Member, late: &mut Member, steps: &[Step]) {
 fn keys(index: &Index) -> BTreeSet<(BucketId, String, Seq)> {
     let versions = |bucket| ListVersions { bucket, ..list_versions() };
     let all = [BucketId(1), BucketId(2)].into_iter().flat_map(|bucket| {
-        let page = index.list_versions(&versions(bucket)).unwrap();
+        let page = index.reader().list_versions(&versions(bucket)).unwrap();
         page.versions.into_iter().map(move |found| (bucket, found.key, found.summary.seq))
     });
     all.collect()

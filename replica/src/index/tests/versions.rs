@@ -144,7 +144,7 @@ impl Model {
         }
         let current: Vec<String> =
             self.keys.keys().filter(|key| self.current(key).is_some()).map(|key| (*key).to_owned()).collect();
-        let listed = index.list(&list("", None, 1000)).unwrap().objects;
+        let listed = index.reader().list(&list("", None, 1000)).unwrap().objects;
         assert_eq!(listed.into_iter().map(|(key, _)| key).collect::<Vec<_>>(), current);
     }
 
@@ -228,7 +228,7 @@ fn pages(index: &Index, prefix: &str, delimiter: Option<&str>, limit: u32) -> Ve
     };
     let mut all = Vec::new();
     loop {
-        let page = index.list_versions(&ask).unwrap();
+        let page = index.reader().list_versions(&ask).unwrap();
         let versions = page.versions.iter().map(|v| (v.key.clone(), Some((v.summary.version(), v.latest))));
         let mut listed: Vec<Shown> = versions.collect();
         for common in &page.prefixes {

@@ -304,7 +304,7 @@ fn an_upload_becomes_an_object() {
     assert_eq!((&log.effects.referenced[..], &log.effects.released[..]), (&[BlobId(4)][..], &[BlobId(3)][..]));
     log.apply(&index, 4, put_part("u", 7, 5, inline("end")));
     log.apply(&index, 4, put_part("u", 7, 9, blob(5, PART_MIN)));
-    let (upload, parts, more) = index.list_parts(BucketId(1), &key("u"), UploadId(7), 1, 2).unwrap().unwrap();
+    let (upload, parts, more) = index.reader().list_parts(BucketId(1), &key("u"), UploadId(7), 1, 2).unwrap().unwrap();
     assert_eq!(upload.initiated_ms, 3);
     assert_eq!((parts.iter().map(|part| part.number).collect::<Vec<_>>(), more), (vec![2, 5], true));
     let all = [(1, PART_MIN), (2, PART_MIN), (5, 3)];
@@ -316,8 +316,8 @@ fn an_upload_becomes_an_object() {
     assert_eq!(object.detail.parts.iter().map(|part| part.number).collect::<Vec<_>>(), [1, 2, 5]);
     assert!(bytes_of(&index, &object).ends_with("end"));
     assert_eq!(index.usage(BucketId(1)), Usage { objects: 1, bytes: 2 * PART_MIN + 3, ..Usage::default() });
-    assert_eq!(index.list_parts(BucketId(1), &key("u"), UploadId(7), 0, 9).unwrap(), None);
-    assert_eq!(index.list_uploads(&list_uploads("")).unwrap(), UploadPage::default());
+    assert_eq!(index.reader().list_parts(BucketId(1), &key("u"), UploadId(7), 0, 9).unwrap(), None);
+    assert_eq!(index.reader().list_uploads(&list_uploads("")).unwrap(), UploadPage::default());
 
     log.apply(&index, 9, put("u", inline("newer")));
     assert_eq!(log.request(&index, Some(2), 10, complete("u", 7, &all)), first, "a repeated Complete");

@@ -61,7 +61,7 @@ fn steps() -> impl Strategy<Value = Vec<(Step, bool)>> {
 }
 
 fn state_of(index: &Index) -> State {
-    let names = index.list(&list("", None, 1000)).unwrap().objects.into_iter().map(|(name, _)| name);
+    let names = index.reader().list(&list("", None, 1000)).unwrap().objects.into_iter().map(|(name, _)| name);
     let content = |name: &str| bytes_of(index, &index.object(BUCKET, &key(name)).unwrap().unwrap());
     names.map(|name| (name.clone(), content(&name))).collect()
 }

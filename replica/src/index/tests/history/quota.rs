@@ -37,7 +37,7 @@ fn is_accepted(shard: &mut Shard, command: Command) -> bool {
 }
 
 fn versions(shard: &Shard) -> Vec<Option<VersionId>> {
-    let page = shard.index.list_versions(&list_versions()).unwrap();
+    let page = shard.index.reader().list_versions(&list_versions()).unwrap();
     page.versions.iter().map(|version| Some(version.summary.version())).collect()
 }
 

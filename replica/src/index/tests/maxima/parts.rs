@@ -24,7 +24,8 @@ fn scenario(Size { count, page }: Size) -> Shard {
 
     shard.measure("UploadPart, the last", Growth::Constant, |shard| upload_parts(shard, 1, last..=last));
     shard.measure("ListParts, the last page", Growth::Constant, |shard| {
-        let listed = shard.index.list_parts(BUCKET, &key(NAME), UploadId(1), last - page as u16, page).unwrap();
+        let listed =
+            shard.index.reader().list_parts(BUCKET, &key(NAME), UploadId(1), last - page as u16, page).unwrap();
         assert_eq!(listed.as_ref().unwrap().1.len(), page as usize);
         listed
     });
@@ -35,7 +36,7 @@ fn scenario(Size { count, page }: Size) -> Shard {
     let summary = shard.measure("HeadObject", Growth::OneRecord, |shard| shard.find(NAME, None).unwrap().summary);
     assert_eq!(summary.size, u64::from(count) * PART_MIN);
     shard.measure_write("PutObjectTagging", Growth::OneRecord, set_tags(NAME, vec![("a".into(), "b".into())]));
-    shard.measure("ListObjects", Growth::OneRecord, |shard| shard.index.list(&list("", None, page)).unwrap());
+    shard.measure("ListObjects", Growth::OneRecord, |shard| shard.index.reader().list(&list("", None, page)).unwrap());
     shard.measure_write("DeleteObject, which adds a marker", Growth::OneRecord, delete(&[NAME]));
     shard.measure_write("DeleteObject of the version", Growth::Linear, delete_versions(NAME, [summary.version()]));
 

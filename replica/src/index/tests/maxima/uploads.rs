@@ -12,7 +12,7 @@ fn id_of(number: u32) -> u128 {
 
 fn measure_listing(shard: &mut Shard, step: &'static str, list: ListUploads) -> usize {
     let (uploads, prefixes) = shard.measure(step, Growth::Constant, |shard| {
-        let page = shard.index.list_uploads(&list).unwrap();
+        let page = shard.index.reader().list_uploads(&list).unwrap();
         (page.uploads, page.prefixes)
     });
     uploads.len() + prefixes.len()
@@ -83,7 +83,7 @@ fn a_listing_leaves_out_the_metadata_and_tags() {
     upload.attributes = Attributes { storage_class: Some("STANDARD_IA".to_owned()), ..longest_attributes() };
     shard.write(Command::Write(Write::CreateUpload { bucket, upload }));
 
-    let uploads = shard.index.list_uploads(&list_uploads("")).unwrap().uploads;
+    let uploads = shard.index.reader().list_uploads(&list_uploads("")).unwrap().uploads;
 
     assert_eq!(uploads[0].attributes.storage_class.as_deref(), Some("STANDARD_IA"));
     assert!(encode(&uploads).len() < 100, "{} bytes", encode(&uploads).len());

@@ -25,10 +25,12 @@ fn measure_listings(shard: &mut Shard, seqs: &[Seq], page: u32) {
     let folders = ListVersions { delimiter: Some("/".to_owned()), ..first_page.clone() };
     let records = ListRecords { bucket: BUCKET, round: 0, after: Some((NAME.to_owned(), marker)), limit: page };
 
-    let objects = shard.measure("ListObjects", Growth::Constant, |it| it.index.list(&list("", None, page)).unwrap());
+    let objects =
+        shard.measure("ListObjects", Growth::Constant, |it| it.index.reader().list(&list("", None, page)).unwrap());
     assert_eq!(objects.objects.len(), 3);
 
-    let mut measure = |step, list| shard.measure(step, Growth::Constant, |it| it.index.list_versions(&list).unwrap());
+    let mut measure =
+        |step, list| shard.measure(step, Growth::Constant, |it| it.index.reader().list_versions(&list).unwrap());
     assert!(measure("ListObjectVersions, the first page", first_page).more);
     let listed = measure("ListObjectVersions, the last page", last_page).versions;
     assert!(listed.iter().map(|version| &version.summary.seq).eq(seqs[..page as usize].iter().rev()));
