@@ -3,6 +3,7 @@
 use holdfast_wire::identity::Role;
 use serde_json::{Value, json};
 
+use crate::policy::list;
 use crate::policy::principal::Principals;
 
 /// The trust policy of a role that has been given none.
@@ -84,15 +85,6 @@ impl<'a> Principal<'a> {
     pub fn erase_from_role(self, role: &Role) -> Option<Role> {
         let trust = self.erase_from(&role.trust).unwrap_or_else(|| TRUSTS_NOBODY.to_owned());
         (trust != role.trust).then(|| Role { trust, ..role.clone() })
-    }
-}
-
-/// The values of a policy element, which may be a single one.
-fn list(value: &Value) -> &[Value] {
-    match value {
-        Value::Null => &[],
-        Value::Array(values) => values,
-        one => std::slice::from_ref(one),
     }
 }
 

@@ -107,13 +107,6 @@ pub fn last(page: &ListPage) -> Option<ListFrom> {
     }
 }
 
-pub fn text(entry: &ListFrom) -> &str {
-    match entry {
-        ListFrom::Start => "",
-        ListFrom::After(text) | ListFrom::AfterPrefix(text) => text,
-    }
-}
-
 /// A continuation token: `version | kind | CRC-32C of the text | text`, in base64.
 pub fn token(from: &ListFrom) -> String {
     let kind = match from {
@@ -121,7 +114,7 @@ pub fn token(from: &ListFrom) -> String {
         ListFrom::After(_) => b'k',
         ListFrom::AfterPrefix(_) => b'p',
     };
-    let text = text(from);
+    let text = from.text();
     let mut bytes = vec![1, kind];
     bytes.extend_from_slice(&checksum::of(holdfast_wire::object::ChecksumAlgorithm::Crc32c, text.as_bytes()));
     bytes.extend_from_slice(text.as_bytes());
@@ -221,7 +214,7 @@ pub async fn v1(s3: &S3Service, req: S3Request<ListObjectsInput>) -> S3Result<S3
         is_truncated: Some(page.more),
         marker: Some(encoding.name(input.marker.as_deref().unwrap_or_default())),
         max_keys: Some(limit),
-        next_marker: encoding.opt(next.as_ref().map(text)),
+        next_marker: encoding.opt(next.as_ref().map(ListFrom::text)),
         prefix: Some(encoding.name(prefix)),
         name: Some(input.bucket),
         request_charged: None,

@@ -260,6 +260,16 @@ pub enum ListFrom {
     AfterPrefix(String),
 }
 
+impl ListFrom {
+    /// The key or the prefix. It is empty at the beginning.
+    pub fn text(&self) -> &str {
+        match self {
+            Self::Start => "",
+            Self::After(text) | Self::AfterPrefix(text) => text,
+        }
+    }
+}
+
 /// Lists a bucket's versions and delete markers, ordered by key and then newest first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListVersions {

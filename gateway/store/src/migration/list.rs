@@ -103,7 +103,7 @@ impl MigratingBucket {
         mut list: ListVersions,
     ) -> Result<VersionPage, MigrationError> {
         let copied = self.copied();
-        if copied.passed(text(&list.after).max(&list.prefix)) {
+        if copied.passed(list.after.text().max(&list.prefix)) {
             let page = self.local_page(kind, modes, &list).await?;
             if copied.passed_all(&list.prefix) || end(kind, &page).is_some_and(|(last, _)| copied.passed(&last)) {
                 return Ok(page);
@@ -111,7 +111,7 @@ impl MigratingBucket {
         }
         let lister = self.lister(kind == ListingKind::Versions).await?;
         loop {
-            let after = text(&list.after);
+            let after = list.after.text();
             let mut theirs = lister.page(&list.prefix, list.delimiter.as_deref(), after, list.limit).await?;
             if let (Some(_), true, Ok(key)) = (list.after_version, after.starts_with(&list.prefix), after.parse()) {
                 theirs.keys.insert(0, lister.history(&key).await?);
@@ -198,13 +198,6 @@ impl MigratingBucket {
             after = last;
         }
         Ok(Some(common))
-    }
-}
-
-fn text(from: &ListFrom) -> &str {
-    match from {
-        ListFrom::Start => "",
-        ListFrom::After(text) | ListFrom::AfterPrefix(text) => text,
     }
 }
 
