@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use holdfast_cluster::membership::Membership;
+use holdfast_cluster::membership::time::ClusterClock;
 use holdfast_cluster::router::{Router, RouterOptions};
 use holdfast_gateway::assembly::{AssembledGateway, GatewaySettings, assemble};
 use holdfast_gateway::auth::RootKey;
@@ -48,6 +49,8 @@ impl GatewayPlan {
         let membership = membership.unwrap_or_else(|| {
             Membership::start(Client::new(seams.clone(), secret.clone()), None, self.seeds, seams.clone())
         });
+        // As in the program, the nodes vote with the machine's clock, and the gateway uses the result.
+        let seams = Seams { clock: Arc::new(ClusterClock::new(membership.clone())), ..seams };
         let replicates = self.plan.has(Kind::Sites);
         let router = Router::new(membership, seams.clone(), RouterOptions::default());
         let keys = keys();

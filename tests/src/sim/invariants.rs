@@ -52,13 +52,10 @@ impl InvariantChecker {
             {
                 return Err(format!("one cluster: {} has bootstrapped or joined a second cluster", name(at)));
             }
-            if let Some(id) = node.id().filter(|id| cluster.unpaired.get(&at) == Some(id)) {
-                return Err(format!(
-                    "paired disks: {} runs as node {id} on disks that are damaged or do not belong together",
-                    name(at)
-                ));
-            }
             let statuses = node.statuses();
+            if !statuses.is_empty() && node.id().is_some_and(|id| cluster.unpaired.get(&at) == Some(&id)) {
+                return Err(format!("paired disks: {} runs its groups on disks that are damaged or wrong", name(at)));
+            }
             // A group that has left a running node may return with an empty state.
             self.members.retain(|(group, member), seen| {
                 let left =

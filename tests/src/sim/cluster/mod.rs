@@ -319,10 +319,10 @@ impl Cluster {
             source.host.step(tick);
         }
         for at in 0..self.machines.len() {
-            if let Some(id) = self.node_id(at) {
+            if let Some(id) = self.node_id(at).filter(|id| self.unpaired.get(&at) != Some(id)) {
                 self.machines[at].id = Some(id);
                 self.lost.remove(&id);
-                self.unpaired.retain(|machine, old| *machine != at || *old == id);
+                self.unpaired.remove(&at);
             }
             let machine = &mut self.machines[at];
             if machine.host.runs() && machine.died.lock().is_some() {

@@ -20,8 +20,8 @@ const SAVED_MS: u64 = 2500;
 /// The time for which a node writes after a snapshot. It must notice the rollback of a write that is a second old.
 const WRITING_MS: u64 = 400;
 const ROLLBACK_MS: u64 = 1000;
-/// The time within which a node must have asked its peers whether both of its disks were rolled back.
-const ASKED_MS: u64 = 1000;
+/// The time for which a node has wrong disks. It asks its peers about a rollback after a silence.
+const WRONG_MS: u64 = 1000;
 /// The time within which a node with a corrupt log must have tried to start, whatever other faults do.
 const REPORTED_MS: u64 = 20_000;
 
@@ -185,7 +185,7 @@ impl Strike<'_, '_> {
     pub(super) fn exchange_disks(&mut self) -> Option<Fault> {
         let at = self.expendable()?;
         let mishap = *self.rng.pick(DiskMishap::value_variants());
-        let exclusive_ms = WRITING_MS + ROLLBACK_MS + if mishap == DiskMishap::BothRolledBack { ASKED_MS } else { 100 };
+        let exclusive_ms = WRITING_MS + ROLLBACK_MS + if mishap == DiskMishap::BothRolledBack { WRONG_MS } else { 100 };
         self.exclude_others(exclusive_ms)?;
         self.excuse(at, exclusive_ms + ROLLBACK_MS);
         self.site.cluster.roster.reserve(at, true);
@@ -198,9 +198,9 @@ impl Strike<'_, '_> {
         Some(taken.then(move |cluster, _| {
             let mishap = if has_written(cluster) { mishap } else { DiskMishap::BlobsUnmounted };
             let aging = Fault::new("the snapshot ages".to_owned(), ROLLBACK_MS);
-            Some(aging.then(move |cluster, rng| {
+            Some(aging.then(move |cluster, _| {
                 let right = mount_wrong_disks(cluster, at, mishap, snapshot);
-                let wrong = Fault::new(format!("{} restarts after {mishap:?}", name(at)), 300 + rng.below(700));
+                let wrong = Fault::new(format!("{} restarts after {mishap:?}", name(at)), WRONG_MS);
                 Some(wrong.then(move |cluster, rng| mend_disks(cluster, at, mishap, right, rng)))
             }))
         }))

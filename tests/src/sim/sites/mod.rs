@@ -25,6 +25,8 @@ mod writer;
 
 use std::time::Duration;
 
+use futures::TryFutureExt;
+
 use self::context::{SiteHandle, SitesContext};
 use self::model::FOLLOWS;
 use super::handle::Handle;
@@ -85,7 +87,8 @@ impl Partner {
             let standby = Handle::connect(&partner.west.cluster);
             let primary = SiteHandle::new(handle.clone());
             east.on_clients("the bucket with features is replicated", async move {
-                persist(|| async { primary.has_sent(&*primary.bucket(objects::BUCKET).await?).await }).await;
+                let has_sent = || async { primary.has_sent(&*primary.bucket(objects::BUCKET).await?).await };
+                persist(|| has_sent().inspect_err(|state| _ = primary.journal.wait("replication", state))).await;
                 let now_ms = primary.now_ms();
                 ledger.check_copy(FOLLOWS, &standby.await, now_ms..now_ms).await
             })?;
