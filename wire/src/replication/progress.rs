@@ -13,6 +13,9 @@ const SKIPPED: &str = " or more SSE-KMS objects are not replicated";
 /// The time from the end of one pass to the start of the weekly one, in milliseconds.
 pub const PASS_INTERVAL_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 
+/// No job rests this long between two reports, in milliseconds.
+const REST_MAX_MS: u64 = 5 * 60 * 1000;
+
 /// The number of bits of a revision below its [epoch](ReplicationProgress::epoch).
 const EPOCH_SHIFT: u32 = 16;
 
@@ -84,6 +87,16 @@ impl ReplicationProgress {
     pub fn weekly_pass_ms(&self) -> u64 {
         let last_ms = self.last_pass.as_ref().and_then(|pass| pass.ended_ms).unwrap_or(self.started_ms);
         last_ms.saturating_add(PASS_INTERVAL_MS)
+    }
+
+    /// Whether the weekly pass is due. It also is if a clock that was ahead has dated the last one.
+    pub fn is_weekly_pass_due(&self, now_ms: u64) -> bool {
+        !(1..2 * PASS_INTERVAL_MS).contains(&self.weekly_pass_ms().saturating_sub(now_ms))
+    }
+
+    /// Whether the job rests until `due_ms`. A longer rest than any job takes was set by a clock that was ahead.
+    pub fn is_resting(&self, now_ms: u64) -> bool {
+        (1..REST_MAX_MS).contains(&self.due_ms.saturating_sub(now_ms))
     }
 
     /// Whether the job runs, has a pass, or has failed.
@@ -230,7 +243,7 @@ impl ReplicationPass {
 pub enum ProgressSelection {
     All,
     Of(BucketId),
-    /// Those of buckets that send, if they have a worker or are due by this time, in Unix milliseconds.
+    /// Those of buckets that send, if they have a worker or do not rest at this time, in Unix milliseconds.
     Due(u64),
     /// The first [`PAGE`](Self::PAGE) records from this ID on. Release 0.2.0 cannot read it.
     PageFrom(BucketId),

@@ -108,6 +108,8 @@ fn may_have_jobs(resident: &Resident, now_ms: u64) -> BTreeSet<BucketId> {
     // The week begins anew with a handover, which the index does not show.
     let may_be_due = sends && resident.term.term.handover.time_ms.saturating_add(PASS_INTERVAL_MS) <= now_ms;
     let overdue = index.by_weekly_pass.range(..(now_ms.saturating_add(1), BucketId(0))).map(|(_, id)| id);
+    let misdated_ms = now_ms.saturating_add(2 * PASS_INTERVAL_MS);
+    let misdated = index.by_weekly_pass.range((misdated_ms, BucketId(0))..).map(|(_, id)| id);
     // Neither a long pass nor a bucket that cannot begin one may keep the others from their turn.
     let can_begin = |id: &&BucketId| {
         let has_copy = |bucket: &Bucket| {
@@ -116,7 +118,8 @@ fn may_have_jobs(resident: &Resident, now_ms: u64) -> BTreeSet<BucketId> {
         };
         !index.notable.contains(id) && resident.buckets.get(id).is_some_and(|bucket| has_copy(bucket))
     };
-    let weekly = overdue.take_while(|_| may_be_due).filter(can_begin).take(WEEKLY_MAX);
+    let weekly =
+        overdue.take_while(|_| may_be_due).chain(misdated.take_while(|_| sends)).filter(can_begin).take(WEEKLY_MAX);
     let others = resident.members.others.iter().filter(|id| index.keys.contains_key(id));
     others.chain(&index.notable).chain(weekly).copied().collect()
 }
@@ -129,9 +132,9 @@ fn is_due(resident: &Resident, bucket: &Bucket, progress: &ReplicationProgress, 
         None => true,
         // It has nobody to report to until the other site has created its copy.
         Some(_) if link.partner.is_none() => false,
-        Some(_) => !resident.site_progress.is_paged || progress.is_unfinished() || progress.weekly_pass_ms() <= now_ms,
+        Some(_) => !resident.site_progress.is_paged || progress.is_unfinished() || progress.is_weekly_pass_due(now_ms),
     };
-    has_job && (progress.worker.is_some() || progress.due_ms <= now_ms)
+    has_job && (progress.worker.is_some() || !progress.is_resting(now_ms))
 }
 
 /// See [`SiteQuery::Overview`](holdfast_wire::site::SiteQuery::Overview).

@@ -74,10 +74,11 @@ impl Scrub {
         *self.overrun.lock()
     }
 
+    /// The end of the last scrub lies in the future if the clock was ahead at that time.
     fn is_due(&self, every: Duration) -> bool {
         let (now_ms, checkpoint) = (self.clock.unix_millis(), self.checkpoint.lock());
         checkpoint.running.is_none()
-            && checkpoint.last.is_some_and(|last| now_ms.saturating_sub(last.finished_ms) >= every.as_millis() as u64)
+            && checkpoint.last.is_some_and(|last| now_ms.abs_diff(last.finished_ms) >= every.as_millis() as u64)
     }
 
     /// Updates the report of the running scrub.
@@ -227,6 +228,25 @@ async fn referenced_bytes(group: &RaftGroup) -> u64 {
             Ok(Some(totals)) => return totals.bytes,
             Ok(None) => yield_now().await,
             Err(_) => return 0,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_wire::seam::TokioClock;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_clock_that_was_ahead_does_not_postpone_the_next_scrub() {
+        let clock = Arc::new(TokioClock::start());
+        let now_ms = clock.unix_millis();
+        let scrub = Scrub::new(clock);
+
+        for (finished_ms, is_due) in [(now_ms - 9000, true), (now_ms + 500, false), (now_ms + 9000, true)] {
+            scrub.checkpoint.lock().last = Some(ScrubReport { finished_ms, ..ScrubReport::default() });
+            assert_eq!(scrub.is_due(Duration::from_secs(1)), is_due, "{finished_ms} at {now_ms}");
         }
     }
 }

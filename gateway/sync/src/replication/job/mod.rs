@@ -233,7 +233,7 @@ fn spread(due: Vec<ReplicationProgress>) -> Vec<ReplicationProgress> {
 
 /// The pass that is requested or running, or else a new weekly one if that is due.
 fn next_pass(progress: &ReplicationProgress, round: u64, now_ms: u64) -> Option<ReplicationPass> {
-    let is_due = now_ms >= progress.weekly_pass_ms();
+    let is_due = progress.is_weekly_pass_due(now_ms);
     progress.pass.clone().or_else(|| is_due.then(|| ReplicationPass::new(PassCause::Weekly, round, now_ms, 0)))
 }
 
@@ -286,6 +286,9 @@ mod tests {
         progress.last_pass = Some(ReplicationPass { ended_ms: Some(300), ..verify.clone() });
         assert_eq!(next_pass(&progress, 7, WEEK_MS + 299), None);
         assert_eq!(next_pass(&progress, 7, WEEK_MS + 300), weekly(WEEK_MS + 300));
+
+        progress.last_pass = Some(ReplicationPass { ended_ms: Some(50 * WEEK_MS), ..verify.clone() });
+        assert_eq!(next_pass(&progress, 7, 400), weekly(400), "a clock that was ahead has dated the last pass");
 
         progress.pass = Some(verify.clone());
         assert_eq!(next_pass(&progress, 7, 2 * WEEK_MS), Some(verify));

@@ -42,6 +42,19 @@ fn a_new_bucket_is_paired_at_once_and_its_copy_is_created_with_its_rules() {
 }
 
 #[test]
+fn a_job_does_not_rest_until_a_time_that_a_wrong_clock_has_set() {
+    let (mut east, _) = Site::pair();
+    let due = |site: &Site| site.index.replications(ProgressSelection::Due(10)).unwrap();
+    let mut progress = due(&east).remove(0);
+
+    for (due_ms, count) in [(60_010, 0), (90_000_000, 1)] {
+        (progress.revision, progress.due_ms) = (progress.revision + 1, due_ms);
+        east.replicate("photos", ReplicationChange::Save(Box::new(progress.clone()))).unwrap();
+        assert_eq!(due(&east).len(), count, "{due_ms}");
+    }
+}
+
+#[test]
 fn only_a_change_of_replicated_state_makes_a_new_version() {
     let (mut east, mut west) = Site::pair();
     east.identities(vec![user("rescue"), user("ann")]).unwrap();
