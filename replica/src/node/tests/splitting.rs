@@ -260,6 +260,20 @@ async fn a_split_waits_for_a_backup_and_is_given_up_when_it_stands_still() {
     cluster.until("root has given up", || cluster.running().all(|node| node.split_step().is_none())).await;
 }
 
+/// A former root leader can cancel a split in the shard while its successor commits it.
+#[tokio::test(start_paused = true)]
+async fn a_committed_split_ends_although_its_shard_has_lost_the_plan() {
+    let (cluster, bucket) = filled(NodeConfig::default()).await;
+    let root = cluster.host(cluster.leading(GroupId::ROOT).await);
+    for command in [RootCommand::PlanSplit { group: PARENT, at: SPLIT.at }, RootCommand::CutSplit { child: CHILD }] {
+        propose(root.member(), None, command, soon()).await.unwrap();
+    }
+    push(root.member(), PARENT, &Command::DropSplit { child: CHILD }, soon()).await.unwrap();
+    assert!(cluster.group(0).unwrap().index().last_split().is_none());
+
+    cluster.has_both(0, &bucket, 3).await;
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_split_is_given_up_while_a_disk_is_short_and_done_when_there_is_room() {
     let (cluster, bucket) = filled(NodeConfig::default()).await;

@@ -44,6 +44,7 @@ impl SplitDriver {
             self.last_progress.insert(active.split.child, unchanged.unwrap_or_else(|| (progress, Instant::now())));
         }
         self.splitting.progress.lock().retain(|child, _| self.last_progress.contains_key(child));
+        self.splitting.unprepared.lock().retain(|child| self.last_progress.contains_key(child));
     }
 
     fn is_stalled(&self, child: GroupId) -> bool {
@@ -104,12 +105,14 @@ async fn advance(
     let member = &*splitting.coordinator.member;
     let Split { parent, child, .. } = split;
     let deadline = Instant::now() + TIMEOUT;
-    if round > 0 {
+    let is_committed = round > 0;
+    let must_prepare = splitting.unprepared.lock().contains(&child) && hosts_of(member, child).is_empty();
+    if is_committed && !must_prepare {
         let _exclusive = splitting.coordinator.lock_shards().await;
         return cut(splitting, split, deadline).await;
     }
     let planned = push(member, parent, &Command::PlanSplit(split), deadline).await?;
-    if give_up || planned == CommandOutcome::None {
+    if !is_committed && (give_up || planned == CommandOutcome::None) {
         tracing::info!(%parent, %child, "cancelling a split");
         push(member, parent, &Command::DropSplit { child }, deadline).await?;
         propose(member, None, RootCommand::DropSplit { child }, deadline).await?;
@@ -131,7 +134,10 @@ async fn advance(
     }
     // From here on, no command goes to all shards until the map lists the new one.
     let _exclusive = splitting.coordinator.lock_shards().await;
-    propose(member, None, RootCommand::CutSplit { child }, deadline).await?;
+    splitting.unprepared.lock().remove(&child);
+    if !is_committed {
+        propose(member, None, RootCommand::CutSplit { child }, deadline).await?;
+    }
     cut(splitting, split, deadline).await
 }
 
@@ -141,6 +147,13 @@ fn voters_of(member: &Member, group: GroupId) -> Vec<NodeId> {
     let view = member.view();
     let status = view.leader(group).and_then(|leader| view.node(leader.node)?.status(group));
     status.map(|status| status.voters.clone()).unwrap_or_default()
+}
+
+/// The nodes that run a group.
+fn hosts_of(member: &Member, group: GroupId) -> Vec<NodeId> {
+    let mut hosts = member.peers_in(group);
+    hosts.extend(member.group(group).is_ok().then_some(member.id()));
+    hosts
 }
 
 fn is_majority(voters: &[NodeId], some: &[NodeId]) -> bool {
@@ -156,12 +169,12 @@ async fn cut(splitting: &Splitting, split: Split, deadline: Instant) -> Result<(
     let Some(ActiveSplit { round: round @ 1.., .. }) = active else { return Ok(()) };
     let began = Instant::now();
     if push(member, parent, &Command::Split { child, round }, deadline).await? != CommandOutcome::Done {
+        // A former root leader has cancelled the split in the shard, but too late for the root group.
+        splitting.unprepared.lock().insert(child);
         return Err(CallError::Unavailable { reason: format!("shard {parent} has no planned split") });
     }
     loop {
-        let mut running = member.peers_in(child);
-        running.extend(member.group(child).is_ok().then_some(member.id()));
-        if is_majority(&voters_of(member, child), &running) {
+        if is_majority(&voters_of(member, child), &hosts_of(member, child)) {
             break;
         }
         if Instant::now() >= deadline {

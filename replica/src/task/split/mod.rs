@@ -6,7 +6,7 @@ mod driver;
 mod prepare;
 mod schedule;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -49,6 +49,8 @@ pub struct Splitting {
     prepared: Mutex<BTreeMap<GroupId, (Split, Prepared)>>,
     /// What the replicas last reported for each new shard, on the root leader.
     progress: Mutex<BTreeMap<GroupId, SplitProgress>>,
+    /// The new shards of committed splits whose parents have lost the plan, and must prepare again.
+    unprepared: Mutex<BTreeSet<GroupId>>,
     finished: AtomicU64,
     cancelled: AtomicU64,
 }
@@ -63,8 +65,8 @@ pub struct SplitMetrics {
 
 impl Splitting {
     pub fn new(coordinator: Arc<Coordinator>, holds: Arc<BackupHolds>, lane: Lane) -> Self {
-        let (finished, cancelled) = Default::default();
-        Self { coordinator, holds, lane, prepared: Mutex::default(), progress: Mutex::default(), finished, cancelled }
+        let (prepared, progress, unprepared, finished, cancelled) = Default::default();
+        Self { coordinator, holds, lane, prepared, progress, unprepared, finished, cancelled }
     }
 
     pub fn metrics(&self) -> SplitMetrics {
