@@ -185,6 +185,7 @@ async fn propose(
     deadline: Instant,
 ) -> Result<Committed, CallError> {
     let mut awaited = (ack == AckMode::All).then(|| Destination::of(&write)).flatten();
+    let earlier_split = group.index().last_split();
     let joined = group.join(request.filter(|request| !request.is_of_client()), ack, deadline).await?;
     let (proposed, mut holders) = match (joined, new_blob(group, bucket, &write)?) {
         (Some(proposed), _) => (proposed, Vec::new()),
@@ -217,6 +218,10 @@ async fn propose(
     {
         let stored = CommittedWrite { bucket, destination, seq: *seq, index: proposed.index, holders };
         Box::pin(ack_all::wait(&handler.custody, group, stored, deadline)).await?;
+    }
+    // A voter may have left this shard since the split, and still vote in the new one. A retry waits for it there.
+    if ack == AckMode::All && group.index().last_split() != earlier_split {
+        return Err(CallError::Unknown { reason: "committed, but the shard was split meanwhile".to_owned() });
     }
     Ok(Committed { outcome, ack: proposed.ack, is_repeat })
 }

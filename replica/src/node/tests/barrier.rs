@@ -4,9 +4,11 @@ use holdfast_wire::bucket::AckMode;
 use holdfast_wire::id::Epoch;
 use holdfast_wire::request::RenameObject;
 
-use super::custody::{A_WHILE, SHARD, Stand, body, soon};
+use super::custody::{A_WHILE, CHILD, SHARD, SPLIT, Stand, body, soon};
 use super::*;
+use crate::coordinator::push;
 use crate::group::Holders;
+use crate::index::command::Command;
 
 #[tokio::test(start_paused = true)]
 async fn a_learner_that_lacks_one_blob_does_not_vote_and_the_object_is_named() {
@@ -135,4 +137,25 @@ async fn ack_all_waits_for_the_bytes_of_uploads_and_of_writes_that_name_older_bl
             matches!(answer, Ok(Response::Written { outcome: WriteOutcome::Stored { .. }, ack: AckMode::All }));
         assert!(stored && stand.has(3, SHARD), "{answer:?}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn ack_all_does_not_overlook_a_voter_that_has_left_only_the_parent_of_a_split() {
+    let stand = Stand::start(4, NodeConfig::default()).await;
+    stand.isolate(3, true);
+    let write = Write::Put(put(stand.bucket.id, stand.key.parse().unwrap(), NewBody::Inline(Bytes::from("new"))));
+    let write = WriteRequest { ack: Some(AckMode::All), deadline_ms: 20_000, ..write_request(SHARD, write) };
+    let service = stand.cluster.nodes[1].as_ref().unwrap().service();
+
+    let split_and_move = async {
+        sleep(Duration::from_millis(500)).await;
+        for command in [Command::PlanSplit(SPLIT), Command::Split { child: CHILD, round: 1 }] {
+            push(stand.cluster.host(1).member(), SHARD, &command, soon()).await.unwrap();
+        }
+        stand.order_voters(&[0, 1, 2]).await;
+    };
+    let (answer, ()) = tokio::join!(service.call(Request::Write(write), Body::empty()), split_and_move);
+
+    let answer = answer.map(|(response, _)| response);
+    assert!(matches!(&answer, Err(CallError::Unknown { reason }) if reason.contains("was split")), "{answer:?}");
 }

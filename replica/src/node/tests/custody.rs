@@ -15,7 +15,7 @@ use crate::index::command::{Command, RootCommand};
 pub const SHARD: GroupId = GroupId(1);
 pub const CHILD: GroupId = GroupId(3);
 /// In the middle of the first of two shards.
-const SPLIT: Split = Split { parent: SHARD, child: CHILD, at: 1 << 62 };
+pub const SPLIT: Split = Split { parent: SHARD, child: CHILD, at: 1 << 62 };
 /// Long enough for many attempts of every background task.
 pub const A_WHILE: Duration = Duration::from_secs(6);
 
