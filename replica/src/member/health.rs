@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use holdfast_cluster::shortage::RESOURCES;
+use holdfast_wire::error::CallError;
 use holdfast_wire::pressure::{Resource, Waits};
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -60,6 +61,11 @@ impl NodeHealth {
     /// Whether the groups in the log have been started.
     pub fn is_started(&self) -> bool {
         self.started.load(Ordering::Acquire)
+    }
+
+    /// A starting node may yet learn that its volume was rolled back, so it must not count as a holder of a new blob.
+    pub fn check_started(&self) -> Result<(), CallError> {
+        self.is_started().then_some(()).ok_or_else(|| CallError::unavailable("the node is starting"))
     }
 
     pub fn set_started(&self) {

@@ -112,9 +112,11 @@ fn serve_coordination(routes: &mut Routes<Handler>) {
 
 fn serve_transfers(routes: &mut Routes<Handler>) {
     routes.raw(WRITE.route, |node, head, payload| async move {
+        node.health.check_started()?;
         blob_peer::serve_write(&node.custody.blobs, head, payload).await
     });
     routes.raw(WRITE_FRAGMENT.route, |node, head, payload| async move {
+        node.health.check_started()?;
         blob_peer::serve_write_fragment(&node.custody.blobs, head, payload).await
     });
     routes.raw(READ.route, |node, head, _| read(node, head));

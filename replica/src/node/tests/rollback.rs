@@ -54,6 +54,29 @@ async fn a_restored_volume_is_refused_before_it_votes_and_stays_refused() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_restored_volume_is_no_holder_of_a_new_blob_before_it_is_refused() {
+    let mut cluster = Cluster::start(3, NodeConfig::default()).await;
+    let bucket = cluster.create_bucket("photos").await.id;
+    sleep(Duration::from_secs(1)).await;
+    let shard = cluster.shard_of(bucket, &"new".parse().unwrap());
+    let leader = (0..3).find(|at| cluster.host(*at).group(shard).unwrap().leads()).expect("a leader");
+    let restored = (leader + 1) % 3;
+
+    let snapshot = cluster.snapshot(restored);
+    write(&cluster, bucket, "a").await;
+    sleep(Duration::from_secs(1)).await;
+    cluster.mount(restored, snapshot);
+    cluster.start_node(restored).await;
+    sleep(Duration::from_millis(200)).await;
+    assert!(cluster.host(restored).groups().is_empty(), "it is still starting");
+
+    cluster.kill((leader + 2) % 3);
+    let uploaded = cluster.upload_at(leader, bucket, "new", &Bytes::from(vec![7; 100_000])).await;
+    assert!(uploaded.is_err(), "the second copy is on the restored volume");
+    assert!(failure(&cluster, restored).await.contains("snapshot"));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_peer_that_leads_nothing_refuses_a_restored_volume_once_it_is_reachable() {
     let (mut cluster, bucket, snapshot) = with_snapshot().await;
     write(&cluster, bucket, "a").await;
