@@ -14,9 +14,10 @@ use parking_lot::Mutex;
 
 use super::cluster::{Cluster, name};
 use super::durable::log_of;
+use super::journal::Stage;
 use crate::rng::Rng;
 
-/// The interval between two random appends, in milliseconds. Far more would keep dead leaders in office.
+/// The interval between two random appends, in milliseconds. They keep dead leaders in office, so they end with the faults.
 const INTERVAL_MS: u64 = 150;
 
 struct ConfirmedAppend {
@@ -60,7 +61,7 @@ impl AcknowledgementChecker {
             }
         }
 
-        if cluster.now_ms() >= self.due_ms && !members.is_empty() {
+        if cluster.now_ms() >= self.due_ms && !members.is_empty() && cluster.journal.stage() <= Stage::Faults {
             self.due_ms = cluster.now_ms() + INTERVAL_MS;
             let (at, member) = self.rng.pick(&members);
             for leader in self.leaders.get(&member.group).into_iter().flatten().rev().take(2) {

@@ -94,9 +94,11 @@ impl MigrationOperator {
             let view = self.wait(bucket).await;
             if view.stage == "compared" {
                 sleep(Duration::from_millis(rng.below(2000))).await;
-                // A write that the network has delayed may reach the source after the cutover. It was not acknowledged,
-                // which the checkers of the history confirm.
-                let late = view.differences.named.iter().filter(|(_, what)| what.contains("after the migration began"));
+                // A delayed write may reach the source after the cutover, and a client may abandon an upload there.
+                // Neither was acknowledged, which the checkers of the history confirm.
+                let is_late =
+                    |what: &str| what.contains("after the migration began") || what.contains("upload is open");
+                let late = view.differences.named.iter().filter(|(_, what)| is_late(what));
                 let accept = late.filter(|_| bucket != HISTORIES).map(|(key, _)| key.clone()).collect();
                 let finish = FinishMigrationRequest { accept };
                 persist(|| migration::finish(admin, bucket, &finish)).await;

@@ -73,6 +73,7 @@ pub struct Machine {
     pub started_ms: u64,
     /// The supervisor starts no process before this time.
     pub down_until_ms: u64,
+    pub exited_ms: u64,
     /// Until this time, a fault of the disk explains why the process fails.
     pub excused_until_ms: u64,
 }
@@ -117,6 +118,7 @@ impl Cluster {
             lives: 0,
             started_ms: 0,
             down_until_ms: 0,
+            exited_ms: 0,
             excused_until_ms: 0,
         });
         self.start(at);
@@ -235,7 +237,7 @@ impl Cluster {
 
             let failure = machine.died.lock().take().filter(|why| why != STOPPED);
             if let Some(why) = failure {
-                if self.elapsed_ms > machine.excused_until_ms {
+                if machine.exited_ms > machine.excused_until_ms {
                     return Err(format!("no exit: {} has failed although its disk has not: {why}", name(at)));
                 }
                 self.journal.note(format!("{} has exited: {why}", name(at)));
@@ -319,6 +321,13 @@ impl Cluster {
         if self.config.peers.contains(&peer(at)) {
             self.config.peers.retain(|known| *known != peer(at) && *known != peer(heir));
             self.config.peers.push(peer(heir));
+
+            // A node that has not joined may know no other peer, so it restarts with the new list.
+            for other in self.enabled_machines().collect::<Vec<_>>() {
+                if self.machines[other].id.is_none() && !self.config.peers.contains(&peer(other)) {
+                    self.kill(other);
+                }
+            }
         }
     }
 

@@ -326,6 +326,7 @@ impl Cluster {
             }
             let machine = &mut self.machines[at];
             if machine.host.runs() && machine.died.lock().is_some() {
+                machine.exited_ms = self.elapsed_ms;
                 self.take_down(at, RESTART_MS);
             } else if machine.host.runs() && !machine.host.is_paused && !machine.disk.writes_hang() {
                 machine.host.within(|| machine.device.step(tick_ms));

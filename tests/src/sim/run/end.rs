@@ -4,11 +4,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use holdfast_replica::verify::{ReplicaDigest, verify};
+use holdfast_wire::id::GroupId;
 
 use super::{Simulation, WHOLE_WITHIN};
 use crate::check::CheckResult;
 use crate::check::replicas::{self, Replica};
 use crate::sim::cluster::{Cluster, name};
+use crate::sim::coding::file::SimBlobFile;
 use crate::sim::host::paused_runtime;
 use crate::sim::plan::{Kind, Setting};
 
@@ -41,6 +43,14 @@ impl Simulation {
         for at in self.cluster.enabled_machines().collect::<Vec<_>>() {
             self.cluster.take_down(at, u64::MAX);
             let machine = &self.cluster.machines[at];
+            let votes = |group: &GroupId| machine.id.is_some_and(|id| self.custody.groups[group].is_voter(id));
+            let mut blobs = self.custody.blobs().filter(|(group, ..)| votes(group));
+            if let Some(found) =
+                blobs.find(|(group, blob, _)| machine.disk.is_damaged(&SimBlobFile::path(*group, *blob)))
+            {
+                return Err(format!("sound: after a scrub, {} still has a damaged file of {found:?}", name(at)));
+            }
+
             let (files, engine) = (Arc::new(machine.disk.clone()), Arc::new(machine.engine.clone()));
             let clock = Arc::new(machine.clock.clone());
             let report = paused_runtime().block_on(verify(files, Path::new("/data"), engine, clock));

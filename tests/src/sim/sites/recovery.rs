@@ -5,7 +5,10 @@ use std::sync::Arc;
 use holdfast::backup_simulation;
 use holdfast_replica::file::SimulatedFiles;
 use holdfast_replica::node::{NodeConfig, RestoreProgress, Salvage, restore_alone};
+use holdfast_wire::heartbeat::GroupStatus;
+use holdfast_wire::id::GroupId;
 use holdfast_wire::replication::ListedRecord;
+use tokio::time::sleep;
 
 use super::context::SitesContext;
 use super::failover::PROBE;
@@ -15,6 +18,7 @@ use super::plan::RecoveryMethod;
 use crate::sim::cluster::{Cluster, Volume};
 use crate::sim::handle::{Handle, text};
 use crate::sim::journal::Stage;
+use crate::sim::retry::RETRY_DELAY;
 
 impl SitesContext {
     pub(super) async fn recover(&self, method: RecoveryMethod) -> Result<(), String> {
@@ -65,6 +69,13 @@ impl SitesContext {
 /// Salvages a copy of the first node's volume, as if that node had been cut off from now on. With erasure coding
 /// the other nodes' directories supply fragments, and no coded blob may be lost unless the first node is behind.
 async fn salvage(site: &Handle, config: NodeConfig) -> Result<Volume, String> {
+    // A node that has never heard of the standby cannot know that it must not take writes.
+    let paired = site.with_run(|run| run.access().0.custody.groups[&GroupId::ROOT].applied).await;
+    let knows = move |status: &GroupStatus| status.group == GroupId::ROOT && status.applied >= paired;
+    while !site.with_run(move |run| run.cluster.statuses(0).iter().any(knows)).await {
+        sleep(RETRY_DELAY).await;
+    }
+
     let copied = site.with_run(|run| {
         let cluster = &run.cluster;
         let others = cluster.machines[1..].iter().filter(|_| cluster.erasure).map(|other| other.disk.fork());
