@@ -6,6 +6,7 @@
 //!
 //! A write that reuses a coded blob waits for every voter's share of it.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -13,7 +14,7 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, NodeId, ObjectKey, Seq, UploadId};
 use holdfast_wire::object::{NewBody, Piece, PieceSource};
-use holdfast_wire::request::Write;
+use holdfast_wire::request::{Refusal, Write, WriteOutcome};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::Custody;
@@ -130,6 +131,44 @@ pub async fn wait(
         }
     }
     Ok(())
+}
+
+/// The keys of the objects that a write changes.
+pub fn keys_of(write: &Write) -> Vec<ObjectKey> {
+    match write {
+        Write::Delete { keys, .. } => keys.iter().filter(|it| !it.is_placeholder()).map(|it| it.key.clone()).collect(),
+        Write::Amend(amend) => vec![amend.key.clone()],
+        _ => write.stored_key().into_iter().cloned().collect(),
+    }
+}
+
+/// Call this once all voters of `group` have a write. If a split has moved its keys since, a voter may have left
+/// `group` without the write, and still vote in the new shard.
+///
+/// # Errors
+/// Always [`CallError::Unknown`], because the write is committed regardless.
+pub fn check_new_shard(
+    custody: &Custody,
+    group: &RaftGroup,
+    bucket: &Bucket,
+    keys: &[ObjectKey],
+    outcome: &mut WriteOutcome,
+) -> Result<(), CallError> {
+    let holds = |shard: &RaftGroup, key: &ObjectKey| shard.index().reader().holds(bucket, key);
+    let moved: Vec<&ObjectKey> = keys.iter().filter(|key| !holds(group, key)).collect();
+    let is_refused =
+        matches!(outcome, WriteOutcome::Refused(_)) || outcome.refusals_mut().any(|it| *it == Refusal::WrongShard);
+    if moved.is_empty() || is_refused {
+        return Ok(());
+    }
+
+    let confirmed: BTreeSet<u64> = group.voter_sets().into_iter().flatten().collect();
+    let child = group.index().last_split().and_then(|split| custody.member.group(split.child).ok());
+    let voters = child.filter(|child| moved.iter().all(|key| holds(child, key))).map(|child| child.voter_sets());
+    if voters.is_some_and(|sets| !sets.is_empty() && sets.iter().all(|set| set.is_subset(&confirmed))) {
+        return Ok(());
+    }
+    Err(CallError::Unknown { reason: "committed, but the shard was split before every voter had the write".to_owned() })
 }
 
 #[derive(PartialEq, Eq)]

@@ -150,6 +150,7 @@ async fn answer_repeat(
             let stored = CommittedWrite { bucket, destination, seq, index, holders: Vec::new() };
             ack_all::wait(&handler.custody, group, stored, deadline).await?;
         }
+        ack_all::check_new_shard(&handler.custody, group, bucket, &ack_all::keys_of(write), &mut outcome)?;
     }
     // A gateway's own retry brings the same blob, which has a row until it has left the trash.
     let unused_blob = match write.new_body() {
@@ -185,7 +186,7 @@ async fn propose(
     deadline: Instant,
 ) -> Result<Committed, CallError> {
     let mut awaited = (ack == AckMode::All).then(|| Destination::of(&write)).flatten();
-    let earlier_split = group.index().last_split();
+    let keys = if ack == AckMode::All { ack_all::keys_of(&write) } else { Vec::new() };
     let joined = group.join(request.filter(|request| !request.is_of_client()), ack, deadline).await?;
     let (proposed, mut holders) = match (joined, new_blob(group, bucket, &write)?) {
         (Some(proposed), _) => (proposed, Vec::new()),
@@ -201,7 +202,7 @@ async fn propose(
             (group.propose_with(None, request, command, ack, deadline).await?, Vec::new())
         }
     };
-    let CommandOutcome::Written(outcome) = proposed.outcome else {
+    let CommandOutcome::Written(mut outcome) = proposed.outcome else {
         let reason = format!("the request id belongs to another request: {}", proposed.outcome);
         return Err(CallError::Malformed { reason });
     };
@@ -219,10 +220,7 @@ async fn propose(
         let stored = CommittedWrite { bucket, destination, seq: *seq, index: proposed.index, holders };
         Box::pin(ack_all::wait(&handler.custody, group, stored, deadline)).await?;
     }
-    // A voter may have left this shard since the split, and still vote in the new one. A retry waits for it there.
-    if ack == AckMode::All && group.index().last_split() != earlier_split {
-        return Err(CallError::Unknown { reason: "committed, but the shard was split meanwhile".to_owned() });
-    }
+    ack_all::check_new_shard(&handler.custody, group, bucket, &keys, &mut outcome)?;
     Ok(Committed { outcome, ack: proposed.ack, is_repeat })
 }
 

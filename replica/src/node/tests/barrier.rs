@@ -154,8 +154,12 @@ async fn ack_all_does_not_overlook_a_voter_that_has_left_only_the_parent_of_a_sp
         }
         stand.order_voters(&[0, 1, 2]).await;
     };
-    let (answer, ()) = tokio::join!(service.call(Request::Write(write), Body::empty()), split_and_move);
+    let attempt = || service.call(Request::Write(write.clone()), Body::empty());
+    let (first, ()) = tokio::join!(attempt(), split_and_move);
 
-    let answer = answer.map(|(response, _)| response);
-    assert!(matches!(&answer, Err(CallError::Unknown { reason }) if reason.contains("was split")), "{answer:?}");
+    // A gateway retries in the same shard.
+    for answer in [first, attempt().await] {
+        let answer = answer.map(|(response, _)| response);
+        assert!(matches!(&answer, Err(CallError::Unknown { reason }) if reason.contains("was split")), "{answer:?}");
+    }
 }
