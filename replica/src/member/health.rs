@@ -18,6 +18,7 @@ pub struct NodeHealth {
     /// Incremented when something that heartbeats report has changed.
     changes: watch::Sender<u64>,
     failed: watch::Sender<Option<String>>,
+    is_volume_checked: AtomicBool,
     started: AtomicBool,
     stopping: AtomicBool,
     disk_full: AtomicBool,
@@ -63,13 +64,18 @@ impl NodeHealth {
         self.started.load(Ordering::Acquire)
     }
 
-    /// A starting node may yet learn that its volume was rolled back, so it must not count as a holder of a new blob.
-    pub fn check_started(&self) -> Result<(), CallError> {
-        self.is_started().then_some(()).ok_or_else(|| CallError::unavailable("the node is starting"))
-    }
-
     pub fn set_started(&self) {
         self.started.store(true, Ordering::Release);
+    }
+
+    /// A starting node may yet learn that its volume was rolled back, so it must not count as a holder of a new blob.
+    pub fn may_take_blobs(&self) -> Result<(), CallError> {
+        let is_checked = self.is_volume_checked.load(Ordering::Relaxed);
+        is_checked.then_some(()).ok_or_else(|| CallError::unavailable("the node is starting"))
+    }
+
+    pub fn set_volume_checked(&self) {
+        self.is_volume_checked.store(true, Ordering::Relaxed);
     }
 
     /// Whether a graceful shutdown has begun.

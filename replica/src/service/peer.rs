@@ -112,11 +112,11 @@ fn serve_coordination(routes: &mut Routes<Handler>) {
 
 fn serve_transfers(routes: &mut Routes<Handler>) {
     routes.raw(WRITE.route, |node, head, payload| async move {
-        node.health.check_started()?;
+        node.health.may_take_blobs()?;
         blob_peer::serve_write(&node.custody.blobs, head, payload).await
     });
     routes.raw(WRITE_FRAGMENT.route, |node, head, payload| async move {
-        node.health.check_started()?;
+        node.health.may_take_blobs()?;
         blob_peer::serve_write_fragment(&node.custody.blobs, head, payload).await
     });
     routes.raw(READ.route, |node, head, _| read(node, head));
@@ -140,8 +140,14 @@ fn serve_custody(routes: &mut Routes<Handler>) {
     routes.serve(EXAMINE, |node, query| async move { survey::examine(&node.custody, query).await });
     routes.serve(CHECK_FILES, |node, query| async move { intact::respond(&node.custody, query).await });
     routes.serve(CONFIRM_COPIES, |node, query| async move { confirm::respond(&node.erasure, &query).await });
-    routes.serve(PULL, |node, query| async move { Ok(fetch::pull(&node.custody, query).await) });
-    routes.serve(RESTORE, |node, request| async move { restore::respond(&node.erasure, request).await });
+    routes.serve(PULL, |node, query| async move {
+        node.health.may_take_blobs()?;
+        Ok(fetch::pull(&node.custody, query).await)
+    });
+    routes.serve(RESTORE, |node, request| async move {
+        node.health.may_take_blobs()?;
+        restore::respond(&node.erasure, request).await
+    });
     routes.serve_now(LEASE, |node, blobs| {
         node.custody.blobs.leases().grant(blobs);
         Ok(())

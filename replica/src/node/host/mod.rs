@@ -231,6 +231,8 @@ impl Host {
         if !rollback.check(&opened).await {
             return;
         }
+        hosted.health.set_volume_checked();
+
         let (log_failed, health) = (hosted.log.failed(), hosted.health.clone());
         hosted.spawn(&hosted.stop, async move { health.fail(log_failed.await.to_string()) });
         if self.blobs().separate_dir().is_some() {
