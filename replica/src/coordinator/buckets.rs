@@ -99,7 +99,9 @@ pub async fn finish_delete(
 ) -> Result<Response, CallError> {
     let busy = || Ok(Response::RootRefused(RootRefusal::BucketBusy));
     let Ok(_exclusive) = timeout_at(deadline, coordinator.deleting.lock()).await else { return busy() };
-    let current = coordinator.member.group(GroupId::ROOT)?.index().bucket_named(&bucket.name);
+    let root = coordinator.member.group(GroupId::ROOT)?;
+    let leadership = root.leadership()?;
+    let current = root.index().bucket_named(&bucket.name);
     let bucket = match current.filter(|now| now.id == bucket.id) {
         // The record may have a later revision, for example because its site has begun a demotion.
         Some(now) if now.state == BucketState::Deleting => now,
@@ -116,6 +118,9 @@ pub async fn finish_delete(
         }
         return Ok(Response::RootRefused(refusal));
     }
+
+    // Another leader may have split a shard during the freeze, and the new shard would then have the objects.
+    root.propose_in(leadership, None, Command::Root(RootCommand::BeginRound), deadline).await?;
     uploads::abort_most(coordinator, bucket.id, deadline).await?;
     // A shard only removes a copy that is frozen.
     if obstacle(&everywhere(coordinator, &Command::RemoveBucket { bucket: bucket.id }, deadline).await?).is_some() {

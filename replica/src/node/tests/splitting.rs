@@ -8,6 +8,7 @@ use holdfast_wire::split::Split;
 use holdfast_wire::transport::Client;
 
 use super::*;
+use crate::coordinator::buckets::finish_delete;
 use crate::coordinator::{propose, push};
 use crate::index::command::{Command, RootCommand};
 
@@ -272,6 +273,40 @@ async fn a_committed_split_ends_although_its_shard_has_lost_the_plan() {
     assert!(cluster.group(0).unwrap().index().last_split().is_none());
 
     cluster.has_both(0, &bucket, 3).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_shard_drops_a_plan_that_the_root_group_does_not_have() {
+    let (cluster, _) = filled(NodeConfig::default()).await;
+    push(cluster.host(0).member(), PARENT, &Command::PlanSplit(SPLIT), soon()).await.unwrap();
+    sleep(Duration::from_secs(50)).await;
+    assert_eq!(cluster.preparing(), 3);
+
+    sleep(Duration::from_secs(15)).await;
+    assert_eq!(cluster.preparing(), 0);
+}
+
+/// Its successor may have split a shard, and moved the bucket's objects to a shard that the former leader has not asked.
+#[tokio::test(start_paused = true)]
+async fn a_former_root_leader_removes_no_bucket() {
+    let cluster = Cluster::start(3, NodeConfig::default()).await;
+    let bucket = cluster.create_bucket("photos").await;
+    let at = cluster.leading(GroupId::ROOT).await;
+    let (former, next) = (cluster.host(at), cluster.host((at + 1) % 3));
+    let freeze_delay = former.handler.coordinator.lock_shards().await;
+    let _successor_is_splitting = next.handler.coordinator.lock_shards().await;
+
+    let begin = RootCommand::BeginDeleteBucket { name: bucket.name.clone() };
+    propose(former.member(), None, begin, soon()).await.unwrap();
+    let depose = async {
+        former.group(GroupId::ROOT).unwrap().transfer(next.id(), soon()).await.unwrap();
+        drop(freeze_delay);
+    };
+    let (deleted, ()) = tokio::join!(finish_delete(&former.handler.coordinator, bucket.clone(), soon()), depose);
+
+    sleep(Duration::from_millis(200)).await;
+    assert!(deleted.is_err(), "{deleted:?}");
+    assert!(next.group(PARENT).unwrap().index().bucket(bucket.id).is_some());
 }
 
 #[tokio::test(start_paused = true)]

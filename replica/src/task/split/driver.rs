@@ -129,7 +129,8 @@ async fn advance(
     let rows = answers.iter().map(|(_, how)| how.rows).min().unwrap_or_default();
     let waits_for = answers.iter().filter(|(node, _)| !ready.contains(node)).map(|(node, _)| *node).collect();
     splitting.progress.lock().insert(child, SplitProgress { split, rows, waits_for });
-    if ready.len() < answers.len() || !is_majority(&voters, &ready) {
+    // A committed split cannot be cancelled, so it does not wait for a stalled voter.
+    if ready.len() < answers.len() && !give_up || !is_majority(&voters, &ready) {
         return Ok(());
     }
     // From here on, no command goes to all shards until the map lists the new one.

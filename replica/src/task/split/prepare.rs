@@ -4,16 +4,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_cluster::worker::{Activity, Throttle};
+use holdfast_wire::bucket::AckMode;
 use holdfast_wire::split::Split;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
 
-use super::{ACTIVE_INTERVAL, IDLE_INTERVAL, Splitting};
+use super::{ACTIVE_INTERVAL, IDLE_INTERVAL, Splitting, TIMEOUT};
 use crate::custody::{Custody, proof};
 use crate::group::RaftGroup;
+use crate::index::command::Command;
 use crate::worker::GroupWorker;
 
 const RETRY_DELAY: Duration = Duration::from_secs(10);
+/// A root leader asks about its splits several times a second.
+const FORGOTTEN_AFTER: Duration = Duration::from_secs(60);
 const THROTTLE: Throttle = Throttle::Proportional(3);
 /// The number of blobs that are linked at once.
 const LINK_BATCH_SIZE: usize = 4096;
@@ -45,10 +49,28 @@ impl GroupWorker for SplitPreparer {
 }
 
 impl SplitPreparer {
+    /// A late command of a former root leader can plan a split that has been cancelled. The plan would block erasure
+    /// coding and changes of voters for good. If the split is still wanted, the root leader plans it again.
+    async fn drop_if_forgotten(&self, group: &RaftGroup, split: Split) -> Result<(), String> {
+        let asked_at = {
+            let mut asked = self.splitting.asked.lock();
+            asked.retain(|parent, (known, _)| *parent != split.parent || *known == split);
+            asked.entry(split.parent).or_insert_with(|| (split, Instant::now())).1
+        };
+        if !group.leads() || asked_at.elapsed() < FORGOTTEN_AFTER {
+            return Ok(());
+        }
+
+        let command = Command::DropSplit { child: split.child };
+        let dropped = group.propose(None, command, AckMode::Majority, Instant::now() + TIMEOUT).await;
+        dropped.map(drop).map_err(|error| error.to_string())
+    }
+
     async fn prepare(&self, group: &RaftGroup, split: Split, activity: &Activity) -> Result<(), String> {
         self.custody.blobs.note_parent(split.child, split.parent);
         let (mut blobs, mut flushed) = (Vec::new(), false);
         while group.index().planned() == Some(split) {
+            self.drop_if_forgotten(group, split).await?;
             // A full disk can get relief only after a split.
             self.custody.blobs.check_space_within_reserve().map_err(|error| error.to_string())?;
             let began = Instant::now();
