@@ -109,6 +109,8 @@ pub const HISTORY_DETAIL_FORMAT: u8 = 6;
 pub const TIMELINE_FORMAT: u8 = 6;
 /// The [holds](crate::site::SiteLink::held) of a site outlast a forced promotion.
 pub const LASTING_HOLDS_FORMAT: u8 = 6;
+/// The deadline of a demotion may be earlier than that of the previous one.
+pub const OWN_DEADLINE_FORMAT: u8 = 6;
 /// Every node knows [`Read::Excerpt`](crate::request::Read::Excerpt).
 pub const EXCERPT_FORMAT: u8 = 6;
 /// The outcome of CreateMultipartUpload names the upload.

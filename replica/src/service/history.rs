@@ -22,6 +22,10 @@ pub async fn answer(
     let response = match query {
         HistoryQuery::States(buckets) => reader.history_states(&buckets).map(HistoryResponse::States),
         HistoryQuery::Activity(query) => reader.history_activity(&query),
+        // A clock that is behind would look like a setback.
+        HistoryQuery::Plan(_) if !handler.member.knows_the_time() => {
+            return Err(CallError::unavailable("the time is in doubt"));
+        }
         // A plan makes thousands of index calls, which would compete with those of the previous page's write.
         HistoryQuery::Plan(query) => blocking(|| reader.plan_rewind(&query, now_ms)),
         HistoryQuery::Times(bucket) => reader.setbacks(bucket, now_ms).map(|setbacks| {

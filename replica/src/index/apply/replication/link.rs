@@ -89,7 +89,7 @@ fn decide(
         ReplicationChange::Allow { key } => linked.allow(key),
         ReplicationChange::Hear(announcement) => hear(draft, &mut linked, *announcement),
         ReplicationChange::Meet(report) => linked.meet(report),
-        ReplicationChange::BeginDemote => linked.begin_demote(),
+        ReplicationChange::BeginDemote => linked.begin_demote(draft.format()),
         ReplicationChange::CancelDemote { until_ms } => linked.cancel_demote(until_ms),
         ReplicationChange::EndDemote { until_ms } => linked.end_demote(until_ms),
         ReplicationChange::Grant { to, era } => linked.grant(to, era),

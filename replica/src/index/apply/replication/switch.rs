@@ -4,6 +4,7 @@
 //! as a standby, and granting an era invalidates the partner's own attempt, which names the era that it started from.
 
 use holdfast_wire::configuration::{Document, Versioning};
+use holdfast_wire::format::OWN_DEADLINE_FORMAT;
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::replication::{
     DEMOTE_TIMEOUT_MS, Era, PassCause, ReplicationRefusal, SharedSettings, SiteAnnouncement, SiteId, SiteReport,
@@ -129,10 +130,9 @@ impl LinkedBucket {
         Ok(())
     }
 
-    pub(super) fn begin_demote(&mut self) -> Decision {
+    pub(super) fn begin_demote(&mut self, format: u8) -> Decision {
         self.require(&[SiteRole::Primary])?;
-        // The time also identifies the demotion, so it must differ from that of the last one.
-        let until_ms = (self.now_ms + DEMOTE_TIMEOUT_MS).max(self.link.until_ms + 1);
+        let until_ms = demotion_deadline(self.now_ms, self.link.until_ms, format);
         (self.link.role, self.link.until_ms) = (SiteRole::Demoting, until_ms);
         Ok(())
     }
@@ -212,5 +212,27 @@ impl LinkedBucket {
         self.era = primary.era;
         self.start_over();
         Ok(())
+    }
+}
+
+/// The end of a new demotion. It also identifies the demotion, so it differs from `last_ms`, that of the previous one.
+pub(super) fn demotion_deadline(now_ms: u64, last_ms: u64, format: u8) -> u64 {
+    let until_ms = now_ms + DEMOTE_TIMEOUT_MS;
+    // A clock that was once ahead must not prolong every later pause of writes.
+    let was_ahead = last_ms > until_ms + DEMOTE_TIMEOUT_MS;
+    if was_ahead && format >= OWN_DEADLINE_FORMAT { until_ms } else { until_ms.max(last_ms + 1) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_demotion_has_a_new_deadline_that_no_wrong_clock_has_postponed() {
+        for (last_ms, format, until_ms) in
+            [(0, 6, 30_100), (30_100, 6, 30_101), (9_000_000, 6, 30_100), (9_000_000, 5, 9_000_001)]
+        {
+            assert_eq!(demotion_deadline(100, last_ms, format), until_ms, "after {last_ms} in format {format}");
+        }
     }
 }

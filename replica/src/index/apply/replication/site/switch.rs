@@ -6,9 +6,10 @@
 use holdfast_wire::bucket::BucketState;
 use holdfast_wire::format::BUSY_DEMOTION_FORMAT;
 use holdfast_wire::id::ClusterId;
-use holdfast_wire::replication::{DEMOTE_TIMEOUT_MS, Era, ReplicationLink, SiteRole};
+use holdfast_wire::replication::{Era, ReplicationLink, SiteRole};
 use holdfast_wire::site::{SettingsVersion, SiteJobLease, SitePeer, SiteRefusal};
 
+use super::super::switch::demotion_deadline;
 use super::{Decision, LinkedSite};
 
 impl LinkedSite<'_, '_> {
@@ -104,8 +105,7 @@ impl LinkedSite<'_, '_> {
             self.check_complete()?;
         }
 
-        // The time also identifies the demotion, so it must differ from that of the last one.
-        let until_ms = (self.now_ms() + DEMOTE_TIMEOUT_MS).max(self.link.until_ms + 1);
+        let until_ms = demotion_deadline(self.now_ms(), self.link.until_ms, self.draft.format());
         self.take_role(SiteRole::Demoting);
         self.link.until_ms = until_ms;
         if self.progress.is_paged {
