@@ -3,6 +3,7 @@
 use std::sync::atomic::AtomicI64;
 
 use holdfast_wire::configuration::{BucketChange, Versioning};
+use holdfast_wire::history::{HistoryQuery, RewindQuery};
 use holdfast_wire::lock::{BucketLock, DefaultRetention, LockMode, Period};
 use holdfast_wire::request::Refusal;
 
@@ -125,6 +126,22 @@ async fn two_clocks_that_disagree_date_no_write_until_a_third_decides() {
         sleep(Duration::from_secs(2)).await;
         vault.assert_right_time().await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_rewind_is_planned_while_a_clock_that_is_behind_could_pass_for_a_setback() {
+    let mut vault = Vault::start("abc").await;
+    vault.restart_quorum([0, -120_000]).await;
+    vault.cluster.wait_ready().await;
+
+    let query = RewindQuery { bucket: vault.bucket, to_ms: 0, prefix: String::new(), keep_new: false, after: None };
+    let read = Read::History(HistoryQuery::Plan(query));
+    let freshness = Freshness::Mode(ReadMode::Strong);
+    let read = ReadRequest { group: vault.shard, freshness, deadline_ms: 2000, read, range: Default::default() };
+    let answer = vault.cluster.running_node(0).service().call(Request::Read(read), Body::empty()).await;
+
+    let answer = answer.map(|(response, _)| response);
+    assert!(matches!(&answer, Err(CallError::Unavailable { reason }) if reason.contains("in doubt")), "{answer:?}");
 }
 
 #[tokio::test(start_paused = true)]
