@@ -32,9 +32,10 @@ const LOOK_AGAIN: Duration = Duration::from_millis(5);
 const NOWHERE: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(10, 0, 0, 1)), 1);
 
 /// The network. Clones share their state.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct SimNet(Arc<Mutex<State>>);
 
+#[derive(Default)]
 struct State {
     rng: Rng,
     now_us: u64,
@@ -89,17 +90,8 @@ impl Pipe {
 impl SimNet {
     /// A network that draws latencies from `seed`.
     pub fn new(seed: u64) -> Self {
-        Self(Arc::new(Mutex::new(State {
-            rng: Rng::new(seed),
-            now_us: 0,
-            latency_us: USUAL_LATENCY_US,
-            loss: 0,
-            listeners: BTreeMap::new(),
-            streams: BTreeMap::new(),
-            next: 0,
-            cut: BTreeSet::new(),
-            distant: None,
-        })))
+        let state = State { rng: Rng::new(seed), latency_us: USUAL_LATENCY_US, ..State::default() };
+        Self(Arc::new(Mutex::new(state)))
     }
 
     /// The network as a host sees it. Addresses are `HOST:PORT`.
@@ -162,10 +154,8 @@ impl SimNet {
     /// instead.
     pub fn kill(&self, host: &str, silent: bool) {
         // Unaccepted streams take the lock when they are dropped, so they must be dropped after the guard below.
-        let mut gone = Vec::new();
+        let _gone: Vec<_> = self.0.lock().listeners.extract_if(.., |address, _| host_of(address) == host).collect();
         let state = &mut *self.0.lock();
-        let listeners: Vec<_> = state.listeners.keys().filter(|address| host_of(address) == host).cloned().collect();
-        gone.extend(listeners.iter().filter_map(|address| state.listeners.remove(address)));
         for stream in state.streams.values_mut().filter(|stream| stream.hosts.iter().any(|name| name == host)) {
             stream.dead = true;
             if !silent {
@@ -249,13 +239,11 @@ impl Listener for SimListener {
             // If the queue is gone, the process is dead and no connection will arrive.
             let state = &mut *self.net.0.lock();
             let Some(queue) = state.listeners.get_mut(&self.address) else { return Poll::Pending };
-            match queue.accepted.pop_front() {
-                Some(end) => Poll::Ready(Ok((Box::new(end) as Box<dyn Connection>, NOWHERE))),
-                None => {
-                    queue.waker = Some(cx.waker().clone());
-                    Poll::Pending
-                }
-            }
+            let Some(end) = queue.accepted.pop_front() else {
+                queue.waker = Some(cx.waker().clone());
+                return Poll::Pending;
+            };
+            Poll::Ready(Ok((Box::new(end) as Box<dyn Connection>, NOWHERE)))
         }))
     }
 

@@ -46,8 +46,7 @@ impl SourceStore {
         };
         let (files, engine) = (Arc::new(self.disk.process()), Arc::new(self.engine.clone()));
         let seeds = vec![PEER_ADDRESS.to_owned()];
-        let plan = Plan::draw("", "", 0).expect("the defaults are valid");
-        let gateway = GatewayPlan { name: SOURCE.to_owned(), secret: SECRET, seeds, tier: None, plan };
+        let gateway = GatewayPlan { name: SOURCE.to_owned(), secret: SECRET, seeds, tier: None, plan: Plan::default() };
         self.host.start(async move {
             let _node = Node::start(config, seams.clone(), files, engine).await.expect("its disk has no faults");
             gateway.run(None, seams).await;

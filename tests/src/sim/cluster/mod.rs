@@ -42,6 +42,7 @@ pub const BLOBS: &str = "/data/blobs";
 
 pub(super) const SECRET: &str = "a-secret-of-the-simulation";
 
+#[derive(Default)]
 pub struct Cluster {
     pub net: SimNet,
     pub machines: Vec<Machine>,
@@ -184,30 +185,15 @@ impl Cluster {
         let migrates = plan.has(Kind::Migration);
         let mut cluster = Self {
             net: SimNet::new(plan.rng("network").next_u64()),
-            machines: Vec::new(),
-            lost: BTreeMap::new(),
-            decayed: BTreeSet::new(),
-            rotten: Default::default(),
-            unpaired: BTreeMap::new(),
-            swapped: Vec::new(),
-            journal: Journal::default(),
-            actions: Actions::default(),
-            roster: Roster::default(),
             plan: plan.clone(),
             erasure: plan.has(Kind::Erasure),
             // The operator may remove all of the initial nodes.
             seeds: (0..if adds_nodes(plan) { MACHINES_MAX } else { nodes }).map(|at| peer(at).1).collect(),
-            gateways: Vec::new(),
-            gateway_lives: 0,
             source: migrates.then(|| SourceStore::new(plan.seed)),
             tier: migrates.then(|| Arc::new(FaultyTier::new(plan.seed))),
-            slow: false,
-            clients: Host::default(),
-            leapt_ms: 0,
-            now: Arc::default(),
-            elapsed_ms: 0,
             order: plan.rng("order"),
             config: node_template(plan),
+            ..Self::default()
         };
 
         cluster.clients.start(async {});

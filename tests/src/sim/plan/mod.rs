@@ -46,13 +46,7 @@ impl Plan {
     /// Draws a plan from the name of a preset or from words. The words of `changes` are applied after those.
     pub fn draw(text: &str, changes: &str, seed: u64) -> Result<Self, String> {
         let words = if presets().any(|name| name == text) { template(text)? } else { text };
-        Self::defaults(seed).with(&format!("{words} {changes}"))
-    }
-
-    fn defaults(seed: u64) -> Self {
-        let mut plan = Self { seed, kinds: Vec::new(), settings: BTreeMap::new() };
-        plan.apply("@defaults", &mut Rng::new(0)).expect("the defaults are valid");
-        plan
+        Self { seed, ..Self::default() }.with(&format!("{words} {changes}"))
     }
 
     /// Applies further words, and then the rules.
@@ -158,7 +152,7 @@ impl Plan {
         let mut changes: Vec<String> = self.kinds.iter().rev().map(|kind| format!("no-{kind}")).collect();
         changes.dedup();
 
-        let defaults = Self::defaults(self.seed);
+        let defaults = Self::default();
         let settings = self.changed_settings().filter(|(setting, _)| *setting != Setting::Safety);
         changes.extend(settings.map(|(setting, _)| format!("{setting}={}", defaults[setting])));
         changes.push(format!("safety={}", self[Setting::Safety].div_ceil(2)));
@@ -166,13 +160,21 @@ impl Plan {
     }
 
     fn changed_settings(&self) -> impl Iterator<Item = (Setting, u64)> {
-        let defaults = Self::defaults(self.seed);
+        let defaults = Self::default();
         self.settings.clone().into_iter().filter(move |(setting, value)| defaults[*setting] != *value)
     }
 }
 
 fn number(text: &str) -> Result<u64, String> {
     text.parse().map_err(|_| format!("{text:?} is not a number"))
+}
+
+impl Default for Plan {
+    fn default() -> Self {
+        let mut plan = Self { seed: 0, kinds: Vec::new(), settings: BTreeMap::new() };
+        plan.apply("@defaults", &mut Rng::new(0)).expect("the defaults are valid");
+        plan
+    }
 }
 
 impl Index<Setting> for Plan {
@@ -197,7 +199,7 @@ mod tests {
 
     #[test]
     fn a_printed_plan_draws_the_same_plan_from_any_seed() {
-        assert_eq!(Plan::defaults(0).settings.len(), Setting::value_variants().len());
+        assert_eq!(Plan::default().settings.len(), Setting::value_variants().len());
         for (name, seed) in presets().flat_map(|name| (0..8).map(move |seed| (name, seed))) {
             let plan = Plan::draw(name, "", seed).unwrap();
             assert_eq!(Plan::draw(&plan.to_string(), "", 999), Ok(plan), "{name}");

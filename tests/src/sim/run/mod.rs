@@ -97,6 +97,7 @@ fn describe(mut figures: BTreeMap<&str, u64>) -> String {
 }
 
 /// One cluster with its faults, operator, clients and checkers.
+#[derive(Default)]
 pub(super) struct Simulation {
     pub cluster: Cluster,
     pub journal: Journal,
@@ -130,19 +131,8 @@ impl Simulation {
     pub fn new(plan: &Plan) -> Self {
         let cluster = Cluster::new(plan);
         let acknowledgements = plan.has(Kind::Probes).then(|| AcknowledgementChecker::new(plan.seed));
-        Self {
-            journal: cluster.journal.clone(),
-            cluster,
-            partner: None,
-            ledger: None,
-            adversary: Adversary::new(plan),
-            operator: None,
-            backups: Arc::default(),
-            archive: Archive::default(),
-            custody: Custody::default(),
-            checkers: Checkers { acknowledgements, ..Checkers::default() },
-            counts: (0, 0),
-        }
+        let checkers = Checkers { acknowledgements, ..Checkers::default() };
+        Self { journal: cluster.journal.clone(), cluster, adversary: Adversary::new(plan), checkers, ..Self::default() }
     }
 
     /// Starts the checkers over, because the cluster has been replaced by an older state of itself.
