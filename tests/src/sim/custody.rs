@@ -26,7 +26,7 @@ use super::cluster::{Cluster, name};
 use super::coding::contents::UploadedBlobs;
 use super::coding::file::SimBlobFile;
 use super::coding::history::CodingHistory;
-use super::coding::rules::{self, FormerShares};
+use super::coding::rules;
 use super::plan::Kind;
 
 /// A group as of the highest entry that any member has ever applied.
@@ -57,7 +57,6 @@ pub struct Custody {
     pub groups: BTreeMap<GroupId, Shard>,
     pub(super) uploads: UploadedBlobs,
     pub(super) history: CodingHistory,
-    former: FormerShares,
     acked_by_all: BTreeSet<BlobId>,
 }
 

@@ -26,6 +26,8 @@ pub struct CodingHistory {
     blobs: BTreeMap<BlobId, bool>,
     /// The fragments that an upload may have sent. Its receiver may act on any earlier state.
     seated: BTreeSet<(GroupId, NodeId, FragmentKind)>,
+    /// The fragments that earlier states called for, and until when, in milliseconds.
+    former: BTreeMap<(GroupId, BlobId, NodeId, FragmentKind), u64>,
     pub paths: CodingPaths,
 }
 
@@ -53,6 +55,20 @@ impl CodingHistory {
         }
         self.paths.in_put += coded_writes.len() as u64;
         coded_writes
+    }
+
+    /// Records the fragments that the state `before` called for until `now_ms`.
+    pub fn record_former(&mut self, group: GroupId, before: &Shard, now_ms: u64) {
+        for (blob, row) in before.blobs.iter().filter(|(_, row)| row.k.is_coded()) {
+            for (node, seat) in &before.coding.seats {
+                self.former.insert((group, *blob, *node, FragmentKind { k: row.k, seat: *seat }), now_ms);
+            }
+        }
+    }
+
+    /// When a fragment was last called for, in milliseconds; `None` if it never was, or has been without a break.
+    pub fn called_for_until_ms(&self, group: GroupId, blob: BlobId, node: NodeId, kind: FragmentKind) -> Option<u64> {
+        self.former.get(&(group, blob, node, kind)).copied()
     }
 
     pub fn was_referenced(&self, blob: BlobId) -> bool {

@@ -1,10 +1,9 @@
 //! The invariants of erasure coding that need no disk, named as in `docs/internals/invariants.md`. Pure.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use holdfast_replica::blob::BlobForm;
-use holdfast_wire::erasure::FragmentKind;
-use holdfast_wire::id::{BlobId, GroupId, NodeId};
+use holdfast_wire::id::NodeId;
 
 use crate::sim::custody::Shard;
 
@@ -55,30 +54,11 @@ pub fn check_change(before: &Shard, after: &Shard) -> Result<(), String> {
     Ok(())
 }
 
-/// The fragments that committed state called for earlier, for *one share*.
-#[derive(Default)]
-pub struct FormerShares(BTreeMap<(GroupId, BlobId, NodeId, FragmentKind), u64>);
-
-impl FormerShares {
-    /// Records the fragments that the state `before` called for until `now_ms`.
-    pub fn record(&mut self, group: GroupId, before: &Shard, now_ms: u64) {
-        for (blob, row) in before.blobs.iter().filter(|(_, row)| row.k.is_coded()) {
-            for (node, seat) in &before.coding.seats {
-                self.0.insert((group, *blob, *node, FragmentKind { k: row.k, seat: *seat }), now_ms);
-            }
-        }
-    }
-
-    /// When a fragment was last called for, in milliseconds; `None` if it never was, or has been without a break.
-    pub fn until_ms(&self, group: GroupId, blob: BlobId, node: NodeId, kind: FragmentKind) -> Option<u64> {
-        self.0.get(&(group, blob, node, kind)).copied()
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use holdfast_replica::index::BlobRow;
-    use holdfast_wire::erasure::{CodeWidth, Seat, ShardCoding};
+    use holdfast_wire::erasure::{CodeWidth, FragmentKind, Seat, ShardCoding};
+    use holdfast_wire::id::BlobId;
 
     use super::*;
 

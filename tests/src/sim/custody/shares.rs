@@ -40,7 +40,7 @@ impl Custody {
         if shard.coding.changed == before.coding.changed {
             return Ok(());
         }
-        self.former.record(group, before, cluster.now_ms());
+        self.history.record_former(group, before, cluster.now_ms());
         if !shard.coding.seats.is_empty() {
             let seats: Vec<_> = shard.coding.seats.iter().map(|(node, seat)| (node.0, seat.0)).collect();
             cluster.journal.note(format!("{place} has {} coded blobs, and the seats {seats:?}", shard.coded_blobs()));
@@ -103,7 +103,7 @@ impl Custody {
         let Some(shard) = self.groups.get(&group).filter(|shard| shard.blobs.contains_key(&blob)) else {
             return Ok(());
         };
-        let why = match self.former.until_ms(group, blob, node, kind) {
+        let why = match self.history.called_for_until_ms(group, blob, node, kind) {
             _ if shard.called_for(blob, node) == Some(form) => return Ok(()),
             None => "no committed state has called for it",
             Some(until_ms) if until_ms < machine.started_ms => "it was only called for before the process started",
