@@ -48,9 +48,8 @@ pub struct Arrival {
 }
 
 impl Arrival {
-    /// The elements of `Records`. A test event has none.
     pub fn records(&self) -> impl Iterator<Item = Record> {
-        self.json["Records"].as_array().into_iter().flatten().cloned().map(Record)
+        Record::all_in(&self.json)
     }
 }
 
@@ -59,6 +58,11 @@ impl Arrival {
 pub struct Record(pub Value);
 
 impl Record {
+    /// The elements of `Records` in a message. A test event has none.
+    pub fn all_in(message: &Value) -> impl Iterator<Item = Self> {
+        message["Records"].as_array().into_iter().flatten().cloned().map(Self)
+    }
+
     /// The string at a JSON pointer such as `/s3/object/eTag`; empty if there is none.
     pub fn text(&self, pointer: &str) -> &str {
         self.0.pointer(pointer).and_then(Value::as_str).unwrap_or_default()

@@ -300,14 +300,9 @@ impl FeedLog {
     }
 }
 
-/// The elements of `Records`. A test event has none.
-fn records(message: &Value) -> Vec<Record> {
-    message["Records"].as_array().into_iter().flatten().cloned().map(Record).collect()
-}
-
 /// The records and the cursor of the response to a pull.
 pub fn parse_changes(reply: &Reply) -> (Vec<Record>, String) {
     let page: Value = serde_json::from_slice(&reply.body).expect("a page of changes is JSON");
     let cursor = page["cursor"].as_str().expect("a page of changes has a cursor");
-    (records(&page), cursor.to_owned())
+    (Record::all_in(&page).collect(), cursor.to_owned())
 }

@@ -11,10 +11,11 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::check::Event;
-use super::{Feed, FeedLimit, Phase, records};
+use super::{Feed, FeedLimit, Phase};
 use crate::rng::Rng;
 use crate::sim::plan::Kind;
 use crate::sim::server::Answer;
+use crate::webhook::Record;
 
 /// The name of its host.
 pub const WEBHOOK: &str = "w1";
@@ -62,7 +63,7 @@ impl Webhook {
     }
 
     pub async fn respond(self: Arc<Self>, request: Request<Bytes>) -> Answer {
-        let records = records(&serde_json::from_slice(request.body())?);
+        let records: Vec<_> = Record::all_in(&serde_json::from_slice(request.body())?).collect();
         let events: Vec<Event> = records.iter().filter(|record| !record.is_gap()).map(Event::from).collect();
         let gaps = (records.len() - events.len()) as u64;
         let phase = self.feed.log.lock().phase;
