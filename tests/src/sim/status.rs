@@ -121,20 +121,16 @@ fn false_claims(
     };
     let mut claims = Vec::new();
     if machine.disk.hangs() {
+        let claim = format!("is said to serve, but its disk has hung since {} ms", machine.device.hung_ms);
         // The time of the first probe and of a heartbeat comes on top of the limit.
-        claims.push((
-            format!("is said to serve, but its disk has hung since {} ms", machine.device.hung_ms),
-            3 * DISK_HUNG_MS / 2,
-        ));
+        claims.push((claim, 3 * DISK_HUNG_MS / 2));
     }
     if member.lost_blobs > 0 && blobs().all(|blob| rebuilt_by(blob, false)) {
         claims.push(("is said to lack a lost blob, but the disks rebuild every blob".to_owned(), 0));
     }
     if member.unreachable_blobs > 0 && blobs().all(|blob| rebuilt_by(blob, true)) {
-        claims.push((
-            "is said to lack an unreachable blob, but the live nodes rebuild every blob".to_owned(),
-            RETRIED_MS,
-        ));
+        let claim = "is said to lack an unreachable blob, but the live nodes rebuild every blob";
+        claims.push((claim.to_owned(), RETRIED_MS));
     }
     let can_know = view.leader.is_some() && status.has_majority(view);
     // The node cannot know of a file that has vanished until it looks for it.

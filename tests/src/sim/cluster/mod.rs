@@ -98,6 +98,7 @@ fn node_template(plan: &Plan) -> NodeConfig {
     let keeps_log = plan.has(Kind::WholeLog);
     let replaces = plan.has(Kind::Recode) && RecodeAct::of(plan.seed) == RecodeAct::Replace;
     let gc_every = Duration::from_millis(plan[Setting::CollectMs]);
+    let hung_after = plan.has(Kind::Hang).then_some(Duration::from_millis(DISK_HUNG_MS));
 
     NodeConfig {
         data: "/data".into(),
@@ -122,11 +123,7 @@ fn node_template(plan: &Plan) -> NodeConfig {
         changes_max: FeedLimit::of(plan).changes_max(),
         erasure_delay: ERASURE_DELAY,
         replace_after: Duration::from_secs(if replaces { 2 } else { plan[Setting::ReplaceSeconds] }),
-        disk_hung_after: if plan.has(Kind::Hang) {
-            Duration::from_millis(DISK_HUNG_MS)
-        } else {
-            defaults.disk_hung_after
-        },
+        disk_hung_after: hung_after.unwrap_or(defaults.disk_hung_after),
         ..defaults
     }
 }
@@ -290,16 +287,12 @@ impl Cluster {
         self.journal.set_time(self.elapsed_ms);
         self.now.store(self.elapsed_ms + self.leapt_ms, Ordering::Relaxed);
         self.net.advance(tick.as_micros() as u64);
-        let count = self.machines.len() + self.gateways.len() + 1;
-        let first = self.order.below(count as u64) as usize;
-        for at in (first..count).chain(0..first) {
-            let host = match at {
-                at if at < self.machines.len() => &mut self.machines[at].host,
-                at if at < count - 1 => &mut self.gateways[at - self.machines.len()],
-                _ => &mut self.clients,
-            };
+        let nodes = self.machines.iter_mut().map(|machine| &mut machine.host);
+        let mut hosts: Vec<_> = nodes.chain(&mut self.gateways).chain([&mut self.clients]).collect();
+        let first = self.order.below(hosts.len() as u64) as usize;
+        for at in (first..hosts.len()).chain(0..first) {
             let _span = tracing::error_span!("sim", ms = self.elapsed_ms, host = at + 1).entered();
-            host.step(tick);
+            hosts[at].step(tick);
         }
         if let Some(source) = &mut self.source {
             source.host.step(tick);

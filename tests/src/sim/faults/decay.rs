@@ -22,6 +22,9 @@ enum FileDamage {
     Unreadable,
 }
 
+const DECAYS: [FileDamage; 4] =
+    [FileDamage::Vanished, FileDamage::Hidden, FileDamage::Truncated, FileDamage::Unreadable];
+
 impl Strike<'_, '_> {
     pub(super) fn damage_a_blob(&mut self, kind: Kind) -> Option<Fault> {
         let (group, blob) = self.choose_blob()?;
@@ -39,12 +42,7 @@ impl Strike<'_, '_> {
             Kind::Latent => FileDamage::Unreadable,
             _ => {
                 victims = (0..cluster.machines.len()).filter(|at| !spared.contains(at)).collect();
-                *self.rng.pick(&[
-                    FileDamage::Vanished,
-                    FileDamage::Hidden,
-                    FileDamage::Truncated,
-                    FileDamage::Unreadable,
-                ])
+                *self.rng.pick(&DECAYS)
             }
         };
         // Removing a file takes calls, which another fault may let fail.

@@ -67,13 +67,12 @@ impl Strike<'_, '_> {
         machine.disk.hang(hang);
         machine.device.hung_ms = now;
 
+        let event = format!("the disk of {} hangs for {ms} ms: {hang:?}", name(at));
         // The work that has waited reads the clock, so it must run in its process. The next one starts without a hang.
-        Some(Fault::new(format!("the disk of {} hangs for {ms} ms: {hang:?}", name(at)), ms).undone_by(
-            move |cluster| {
-                let disk = cluster.machines[at].disk.clone();
-                cluster.machines[at].host.spawn(async move { disk.thaw() });
-            },
-        ))
+        Some(Fault::new(event, ms).undone_by(move |cluster| {
+            let disk = cluster.machines[at].disk.clone();
+            cluster.machines[at].host.spawn(async move { disk.thaw() });
+        }))
     }
 
     pub(super) fn hang_a_sync(&mut self) -> Option<Fault> {

@@ -68,9 +68,7 @@ pub struct Run {
 impl Run {
     /// A digest of the trace: equal for equal runs.
     pub fn digest(&self) -> String {
-        let mut hash = Sha256::new();
-        self.trace.iter().for_each(|line| hash.update(format!("{line}\n")));
-        hex::encode(&hash.finalize()[..8])
+        hex::encode(&Sha256::digest(self.trace.join("\n") + "\n")[..8])
     }
 }
 

@@ -37,16 +37,12 @@ impl SharedState {
 
     /// The users, keys and buckets in which the states differ.
     pub fn differences(&self, other: &Self) -> BTreeSet<String> {
-        fn differing<K: Ord + ToString, V: PartialEq>(one: &BTreeMap<K, V>, other: &BTreeMap<K, V>) -> Vec<String> {
-            one.keys().chain(other.keys()).filter(|name| one.get(name) != other.get(name)).map(K::to_string).collect()
-        }
         let (ours, theirs) = (&self.identities, &other.identities);
-        let lists = [
-            ours.users.differences(&theirs.users).map(|it| it.name.clone()).collect(),
-            ours.keys.differences(&theirs.keys).map(|it| it.name.clone()).collect(),
-            differing(&self.buckets, &other.buckets),
-        ];
-        lists.into_iter().flatten().collect()
+        let users = ours.users.differences(&theirs.users).map(|it| it.name.clone());
+        let keys = ours.keys.differences(&theirs.keys).map(|it| it.name.clone());
+        let names = self.buckets.keys().chain(other.buckets.keys());
+        let buckets = names.filter(|name| self.buckets.get(*name) != other.buckets.get(*name));
+        users.chain(keys).chain(buckets.map(BucketName::to_string)).collect()
     }
 }
 
