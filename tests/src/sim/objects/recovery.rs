@@ -97,9 +97,8 @@ impl Client {
             let may_be_trimmed = to_ms + WINDOW.ms() <= self.handle.now_ms() + LEAD_MS;
             match applied {
                 Ok((undo_ms, failed)) if attempt == 0 => {
-                    return self
-                        .check_rewind(to_ms, &failed, may_be_trimmed, Start { date_ms: undo_ms + 1, ..start })
-                        .await;
+                    let start = Start { date_ms: undo_ms + 1, ..start };
+                    return self.check_rewind(to_ms, &failed, may_be_trimmed, start).await;
                 }
                 // An earlier attempt that arrives late is a concurrent write, which makes keys fail.
                 Ok((_, failed)) => {
@@ -154,14 +153,15 @@ impl Client {
 
         for key in self.live.clone() {
             let model = self.model(&key);
+            let before = model.current();
             let mut expected = model.at_date(to_ms);
             if let Some(failure) = failed.iter().find(|failure| failure.key == key).or(gap) {
-                expected.push(model.current());
+                expected.push(before);
 
                 // An object that would expire at once is refused, and an expiry is a concurrent write.
                 let reason = failure.error.as_deref().unwrap_or_default();
                 let is_by_rule = (reason.contains("the lifecycle rule") && expected.iter().copied().any(is_brief))
-                    || (reason.contains("a client changed") && is_brief(model.current()));
+                    || (reason.contains("a client changed") && is_brief(before));
                 if !may_fail && !is_by_rule && !reason.contains("no node that is up") {
                     return Err(format!("{invariant}: {key} has failed: {reason}"));
                 }
@@ -171,6 +171,11 @@ impl Client {
             model.forget_removed();
             model.seq = None;
             self.expect(&invariant, &key, &expected, start).await?;
+
+            let after = self.model(&key).current();
+            if after != before && is_brief(after) {
+                return Err(format!("{invariant}: {key} has got back {after:?}, which expires at once"));
+            }
         }
 
         self.journal.count(ACKNOWLEDGED, 1);

@@ -17,7 +17,7 @@ use crate::sim::journal::ACKNOWLEDGED;
 use crate::sim::plan::Kind;
 
 /// Clocks within 30 seconds count as agreeing, so a retention may begin that much early and end that much early.
-const RETENTION_SLACK_MS: u64 = 60_000;
+const DATE_SLACK_MS: u64 = 60_000;
 
 impl Client {
     pub(super) async fn step(&mut self) -> Result<(), String> {
@@ -112,13 +112,18 @@ impl Client {
         self.puts.insert((key.to_owned(), reply.header("etag").unwrap_or_default().replace('"', "")));
         let stamp = self.stamp(key).await;
         start.date_ms = stamp.map_or(start.date_ms, |(_, modified_ms)| modified_ms);
+        let true_dates = start.true_ms - DATE_SLACK_MS..self.handle.now_ms() + DATE_SLACK_MS;
+        if self.plan.has_any(&[Kind::Rewind, Kind::Lifecycle]) && !true_dates.contains(&start.date_ms) {
+            return Err(format!("dates are true: {key} is dated {}, and not within {true_dates:?}", start.date_ms));
+        }
+
         let content = Content { number, expiry_ms: is_covered.then_some(start.date_ms + LIFE_MS) };
         self.model(key).retire(start, true);
         self.model(key).seq = stamp.map(|(seq, _)| seq);
 
         let id = reply.header("x-amz-version-id").and_then(|id| id.parse::<VersionId>().ok());
         if let Some(id @ VersionId::Of(_)) = id {
-            let locked_until_ms = is_locked.then_some(start.true_ms + DAY_MS - RETENTION_SLACK_MS);
+            let locked_until_ms = is_locked.then_some(start.true_ms + DAY_MS - DATE_SLACK_MS);
             self.model(key).versions.push(Version { id, content, locked_until_ms });
             if self.plan.has(Kind::Versions) {
                 self.journal.record(Kind::Versions);

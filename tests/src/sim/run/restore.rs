@@ -10,6 +10,7 @@ use crate::sim::handle::Handle;
 use crate::sim::journal::{FAULTS, SIMULATED_MS, Stage};
 use crate::sim::operator::Backup;
 use crate::sim::plan::{Kind, Plan, Setting};
+use crate::sim::retry::persist;
 
 /// The numbers of nodes and of replicas. Each survives the loss of one of three zones.
 const SHAPES: [(usize, u8); 5] = [(3, 3), (4, 3), (5, 3), (5, 5), (6, 6)];
@@ -41,7 +42,6 @@ impl Simulation {
     }
 
     fn check_restore(&mut self, origin: &Self, backup: Backup, rng: &mut Rng) -> Result<(), String> {
-        let nodes = self.cluster.machines.len();
         self.disturb_restore(rng)?;
         self.until("the restored cluster is ready", WHOLE_WITHIN, |run| {
             run.adversary.is_idle() && run.cluster.is_ready()
@@ -54,8 +54,8 @@ impl Simulation {
             }
         }
 
-        if nodes > 1 {
-            self.cluster.stop(rng.below(nodes as u64) as usize);
+        if let nodes @ 2.. = self.cluster.machines.len() as u64 {
+            self.cluster.stop(rng.below(nodes) as usize);
         }
 
         let connect = Handle::connect(&self.cluster);
@@ -63,6 +63,7 @@ impl Simulation {
         let ledger = origin.ledger.clone();
         self.on_clients("the restored objects are read", async move {
             let handle = connect.await;
+            persist(|| handle.admin.cluster.read_expiry()).await.pause.ok_or("restored: expiry is not paused")?;
             archive.read_first(backup.archived, &handle).await?;
             let Some(ledger) = ledger else { return Ok(()) };
             ledger.check_copy("restored", &handle, backup.span_ms).await
