@@ -67,9 +67,8 @@ impl StatusChecker {
     fn request(&self, cluster: &Cluster) {
         let running = cluster.machines.iter().filter(|machine| !machine.host.is_paused);
         let running: Vec<&Machine> = running.filter(|machine| machine.node.lock().is_some()).collect();
-        let Some(machine) = running.get((cluster.now_ms() / INTERVAL_MS) as usize % running.len().max(1)) else {
-            return;
-        };
+        let turn = (cluster.now_ms() / INTERVAL_MS) as usize;
+        let Some(machine) = running.get(turn % running.len().max(1)) else { return };
         let Some(membership) = machine.node.lock().as_ref().map(|node| node.membership().clone()) else { return };
         let computed = self.computed.clone();
         machine.host.spawn(async move {
@@ -120,7 +119,7 @@ fn false_claims(
         rebuilds(nodes.filter_map(|node| machine_of(node.id)).flat_map(|it| it.intact_files(group, blob)))
     };
     let mut claims = Vec::new();
-    if machine.disk.hangs() {
+    if machine.disk.hangs() && !machine.host.is_paused {
         let claim = format!("is said to serve, but its disk has hung since {} ms", machine.device.hung_ms);
         // The time of the first probe and of a heartbeat comes on top of the limit.
         claims.push((claim, 3 * DISK_HUNG_MS / 2));

@@ -76,10 +76,13 @@ impl Strike<'_, '_> {
     }
 
     pub(super) fn pause(&mut self) -> Option<Fault> {
-        let at = self.at;
+        let (at, ms) = (self.at, self.outage_ms);
         self.site.cluster.machines[at].host.is_paused = true;
-        let fault = Fault::new(format!("{} is paused for {} ms", name(at), self.outage_ms), self.outage_ms);
-        Some(fault.undone_by(move |cluster| cluster.machines[at].host.is_paused = false))
+        Some(Fault::new(format!("{} is paused for {ms} ms", name(at)), ms).undone_by(move |cluster| {
+            cluster.machines[at].host.is_paused = false;
+            // The watchdog does not blame the disk for a pause.
+            cluster.machines[at].device.hung_ms += ms;
+        }))
     }
 
     pub(super) fn transfer(&mut self) -> Option<Fault> {

@@ -31,10 +31,8 @@ impl Simulation {
     /// A run of [`Kind::Recode`] proves nothing about a path that no blob has taken.
     fn took_every_path(&self) -> Result<(), String> {
         let paths = self.custody.history.paths;
-        match self.cluster.plan.has(Kind::Recode) && [paths.in_put, paths.fallbacks, paths.background].contains(&0) {
-            true => Err(format!("inconclusive: the run has {paths:?}")),
-            false => Ok(()),
-        }
+        let has_all = ![paths.in_put, paths.fallbacks, paths.background].contains(&0);
+        (has_all || !self.cluster.plan.has(Kind::Recode)).then_some(()).ok_or(format!("inconclusive: only {paths:?}"))
     }
 
     /// Checks that each data directory passes `holdfast verify` once all nodes are stopped. A scrub has had to repair
