@@ -44,8 +44,9 @@ impl Volume {
         Self { id: None, disk: SimulatedFiles::new(seed).with_clock(clock), engine: MemoryEngine::with_power_cuts() }
     }
 
-    /// A volume on which no node has run yet.
+    /// A volume on which no node has run yet. A copy does not inherit the fault that has filled its original.
     pub fn of(disk: SimulatedFiles, engine: MemoryEngine) -> Self {
+        disk.set_capacity(1 << 40);
         Self { id: None, disk, engine }
     }
 }

@@ -106,13 +106,12 @@ fn first_may_lag(cluster: &Cluster) -> bool {
 
 /// Takes a backup, and restores it to a new volume.
 async fn restore(site: &Handle, config: NodeConfig) -> Result<Volume, String> {
-    let cluster = &site.admin.cluster;
     let seams = &site.admin.seams;
     let volume = Volume::new(seams.random.next_u64(), seams.clock.clone());
     config.blobs.iter().for_each(|blobs| volume.disk.mount_empty(blobs));
     let (files, engine) = (Arc::new(volume.disk.process()), Arc::new(volume.engine.clone()));
     let location = Arc::new(SimulatedFiles::new(0));
-    let backup = backup_simulation::create(cluster.clone(), location.clone(), seams.clone()).await?;
+    let backup = backup_simulation::create(site.admin.cluster.clone(), location.clone(), seams.clone()).await?;
     let restore = backup_simulation::restore_config(&backup.name, location, seams);
     restore_alone(restore, config, seams, (files, engine), &RestoreProgress::default()).await.map_err(text)?;
     Ok(volume)
