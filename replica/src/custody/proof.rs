@@ -1,15 +1,22 @@
 //! The proofs that a node needs to delete blob files.
 #![expect(clippy::disallowed_methods, reason = "this module makes the proofs")]
 
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_cluster::membership::NodeLink;
 use holdfast_wire::handover::{Evidence, Handover, Unverified};
 use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::planted::PlantedBug;
-use holdfast_wire::split::Split;
+use tokio::time::Instant;
 
 use super::descendants::{self, Descendants};
 use super::{Custody, ProofError};
 use crate::blob::DeletionProof;
 use crate::group::RaftGroup;
+use crate::protocol::SPLIT_CANCELLED;
+
+const ROOT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// *Unreferenced*: covers those of `candidates` that the shard's applied state does not reference and that no write
 /// is about to reference. Younger shards that reference one have their own link on return, or have verified it.
@@ -42,13 +49,13 @@ pub async fn unreferenced(
     Ok(DeletionProof::of_condemned(group.id(), blobs, condemned))
 }
 
-/// *Never proposed*, for the links that were made for a split that did not happen: the parent still holds the point
-/// at which it was to be cut, and so has its own name for every file.
-pub fn split_abandoned(custody: &Custody, parent: &RaftGroup, split: Split) -> Option<DeletionProof> {
-    let whole = parent.index().range().is_some_and(|range| range.contains(split.at));
-    let abandoned = whole && parent.index().planned() != Some(split) && custody.member.group(split.child).is_err();
-    // The range is read once more, because applying the split also ends the plan.
-    (abandoned && parent.index().covers(&[split.at])).then(|| DeletionProof::directory(split.child))
+/// *Never proposed*, for the links that were made for a shard that will never exist. Only the root group knows that: a
+/// parent that has dropped the plan may get it again, and this node may be behind a parent that has split.
+pub async fn split_cancelled(custody: &Custody, child: GroupId) -> Option<DeletionProof> {
+    let member = &*custody.member;
+    let ask = |leader: Arc<NodeLink>, within| member.call(leader.node, SPLIT_CANCELLED, &child, within);
+    let is_cancelled = member.router().at_leader(GroupId::ROOT, ROOT_TIMEOUT, Instant::now() + ROOT_TIMEOUT, ask).await;
+    is_cancelled.ok()?.then(|| DeletionProof::directory(child))
 }
 
 /// *Handed over*: the group's voters have verified their data in the handover test. The shards that were split off it

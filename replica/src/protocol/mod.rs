@@ -79,6 +79,8 @@ pub const INVENTORY: Endpoint<InventoryQuery, ShardInventory> = Endpoint::since(
 pub const ABORT_BATCH: Endpoint<AbortBatch, bool> = Endpoint::since(3, "/shard/abort-uploads");
 pub const MIDDLE: Endpoint<SplitPointQuery, Option<SplitPoint>> = Endpoint::since(2, "/split/middle");
 pub const PREPARED: Endpoint<Split, Prepared> = Endpoint::since(2, "/split/prepared");
+/// Asks the root group whether the split that was to create a shard has been cancelled for good.
+pub const SPLIT_CANCELLED: Endpoint<GroupId, bool> = Endpoint::since(6, "/split/cancelled");
 /// Tells a node whether rebalancing is paused.
 pub const FIGURES: Endpoint<Pause, NodeFigures> = Endpoint::since(1, "/figures");
 

@@ -12,6 +12,7 @@ use holdfast_wire::bucket::AckMode;
 use holdfast_wire::context;
 use holdfast_wire::endpoint::{PeerResponse, Routes};
 use holdfast_wire::error::CallError;
+use holdfast_wire::id::GroupId;
 use holdfast_wire::service::Body;
 use holdfast_wire::transport::{CALL, HEARTBEATS, decode, encode, read_call, serve_heartbeats};
 use tokio::time::Instant;
@@ -30,8 +31,8 @@ use crate::protocol::{
     BlobQuery, CHECK_FILES, CONFIRM_COPIES, DISK_TEST, ECHO, EXAMINE, FIGURES, FORMAT_REPORT, GATEWAY_WORKERS, HOLDS,
     HOLDS_FORM, HOLDS_SHARE, INTACT, INTACT_FORM, INVENTORY, KEYS_FIND, KEYS_PUBLISH, LEASE, LINK_TEST, MARKS, MIDDLE,
     NEXT_NODE_ID, PLACE, PREPARED, PROBE, PULL, PURGED, RECLAIM, REPORT, RESTORE, ROUND, RoundRequest, RoundResponse,
-    SCRUB, SCRUB_LOST, SCRUB_UNREADABLE, SHARD, SIGN_IN, SNAPSHOT, SPLIT, ShardCommand, TRAFFIC_FIND, TRAFFIC_PUBLISH,
-    TRANSFER, VERIFY, VOTE, WORKERS,
+    SCRUB, SCRUB_LOST, SCRUB_UNREADABLE, SHARD, SIGN_IN, SNAPSHOT, SPLIT, SPLIT_CANCELLED, ShardCommand, TRAFFIC_FIND,
+    TRAFFIC_PUBLISH, TRANSFER, VERIFY, VOTE, WORKERS,
 };
 use crate::task::slow_node::{disk_test, link_test};
 
@@ -94,6 +95,7 @@ fn serve_coordination(routes: &mut Routes<Handler>) {
     routes.serve(ABORT_BATCH, |node, batch| async move { abort_batch(&node.member, batch).await });
     routes.serve(MIDDLE, |node, query| async move { node.splitting.split_point(query).await });
     routes.serve_now(PREPARED, |node, split| Ok(node.splitting.prepared(split)));
+    routes.serve_now(SPLIT_CANCELLED, |node, child| Ok(node.member.group(GroupId::ROOT)?.index().has_cancelled(child)));
     routes.serve_now(FIGURES, |node, pause| {
         Ok(node.reporter.figures(node.balancing.adopt_pause(pause).map_err(CallError::unavailable)?))
     });

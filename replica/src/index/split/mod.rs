@@ -293,6 +293,11 @@ impl Index {
         self.0.halving.lock().as_ref().is_some_and(SplitBuilder::is_urgent)
     }
 
+    /// Whether halves are being built. [`prepare`](Self::prepare) discards them once their split is no longer planned.
+    pub fn has_halves(&self) -> bool {
+        self.0.halving.lock().is_some()
+    }
+
     /// Marks a group that starts empty on this node and will be filled by its leader. A parent that reaches its split
     /// later, while replaying its log, then does not overwrite the group.
     pub fn claim(&self) -> Result<(), IndexError> {
@@ -309,6 +314,14 @@ impl Index {
     pub fn next_shard(&self) -> GroupId {
         let splits = self.0.state.read().resident.splits.clone();
         splits.next_child(&self.layout().map)
+    }
+
+    /// Root: whether the split that was to create `child` has been cancelled. That is final, because no ID is used twice.
+    pub fn has_cancelled(&self, child: GroupId) -> bool {
+        let resident = &self.0.state.read().resident;
+        let is_under_way = resident.splits.under_way().iter().any(|active| active.split.child == child);
+        let is_unlisted = resident.root.as_ref().is_some_and(|root| root.layout.map.group(child).is_none());
+        child < resident.splits.next && !is_under_way && is_unlisted
     }
 
     /// Root: the first bucket of which all renames have left a mark.

@@ -53,7 +53,7 @@ impl GroupWorker for GroupLeaver {
 }
 
 /// Deletes the blob directories of shards that do not run on this node. A node has one if it made links for a shard
-/// that was split off, or restarted while it was deleting a shard that it had left.
+/// that was split off or whose split was cancelled, or if it restarted while it was deleting a shard that it had left.
 pub(super) struct DirectoryCleaner(pub Arc<HostedGroups>);
 
 impl Worker for DirectoryCleaner {
@@ -64,9 +64,10 @@ impl Worker for DirectoryCleaner {
     }
 
     async fn work(&mut self, activity: &Activity) -> Next {
-        let shards = self.0.custody.blobs.directories().into_iter().filter(|shard| self.0.is_elsewhere(*shard));
+        let mut shards = self.0.custody.blobs.directories();
+        shards.retain(|shard| self.0.is_elsewhere(*shard) || self.0.is_unknown(*shard));
         // A verification expires unless it is asked for, so no shard may wait for all others.
-        join_all(shards.map(|shard| self.clean(shard, activity))).await;
+        join_all(shards.into_iter().map(|shard| self.clean(shard, activity))).await;
         Next::Interval
     }
 }
@@ -79,9 +80,14 @@ impl DirectoryCleaner {
         }
 
         activity.progress(format!("group {shard}"));
-        let Ok(proof) = proof::handed_over(&hosted.custody, shard).await else { return };
+        let was_unknown = hosted.is_unknown(shard);
+        let proof = match was_unknown {
+            true => proof::split_cancelled(&hosted.custody, shard).await,
+            false => proof::handed_over(&hosted.custody, shard).await.ok(),
+        };
+        let Some(proof) = proof else { return };
         let mut leaving = hosted.changing.lock().await;
-        if !(hosted.is_elsewhere(shard) && leaving.swept.insert(shard)) {
+        if !((was_unknown || hosted.is_elsewhere(shard)) && leaving.swept.insert(shard)) {
             return;
         }
         drop(leaving);
@@ -104,6 +110,14 @@ impl HostedGroups {
                 && !self.log.groups().contains(&shard)
                 && !self.unstarted().contains(&shard)
         })
+    }
+
+    /// Whether a shard is not in the map, and this node neither runs nor prepares it.
+    fn is_unknown(&self, shard: GroupId) -> bool {
+        let prepares = |group: &Arc<RaftGroup>| group.index().planned().is_some_and(|split| split.child == shard);
+        self.member.layout().map.group(shard).is_none()
+            && self.member.group(shard).is_err()
+            && !self.member.groups().iter().any(prepares)
     }
 
     /// Like [`left_at`](Self::left_at), but only if the map does not assign the group to this node either.

@@ -81,6 +81,15 @@ impl Cluster {
         self.shown().await;
     }
 
+    /// Root plans the split and cancels it, before it has told the shard of either.
+    async fn cancel_in_root(&self) {
+        let root = self.host(self.leading(GroupId::ROOT).await);
+        for command in [RootCommand::PlanSplit { group: PARENT, at: SPLIT.at }, RootCommand::DropSplit { child: CHILD }]
+        {
+            propose(root.member(), None, command, soon()).await.unwrap();
+        }
+    }
+
     async fn shown(&self) {
         let shows = |node: &Node| node.inner.host().is_ok_and(|host| host.member().layout().map.group(CHILD).is_some());
         self.until("the map shows the new shard", || self.running().all(shows)).await;
@@ -276,14 +285,36 @@ async fn a_committed_split_ends_although_its_shard_has_lost_the_plan() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_shard_drops_a_plan_that_the_root_group_does_not_have() {
+async fn a_shard_drops_a_plan_that_the_root_group_has_cancelled() {
     let (cluster, _) = filled(NodeConfig::default()).await;
     push(cluster.host(0).member(), PARENT, &Command::PlanSplit(SPLIT), soon()).await.unwrap();
-    sleep(Duration::from_secs(50)).await;
+    sleep(Duration::from_secs(90)).await;
     assert_eq!(cluster.preparing(), 3);
 
+    cluster.cancel_in_root().await;
     sleep(Duration::from_secs(15)).await;
     assert_eq!(cluster.preparing(), 0);
+}
+
+/// A shard may get a plan again, and a deletion that was still running would then take the new shard's uploads.
+#[tokio::test(start_paused = true)]
+async fn a_dropped_plan_loses_its_halves_at_once_and_its_links_only_when_the_root_group_has_cancelled_it() {
+    let (mut cluster, _) = filled(NodeConfig::default()).await;
+    let with_links =
+        |cluster: &Cluster| (0..3).filter(|at| cluster.host(*at).blobs().directories().contains(&CHILD)).count();
+    push(cluster.host(0).member(), PARENT, &Command::PlanSplit(SPLIT), soon()).await.unwrap();
+    cluster.until("all are ready", || (0..3).all(|at| cluster.host(at).handler.splitting.prepared(SPLIT).ready)).await;
+
+    push(cluster.host(0).member(), PARENT, &Command::DropSplit { child: CHILD }, soon()).await.unwrap();
+    sleep(Duration::from_secs(10)).await;
+    assert!((0..3).all(|at| !cluster.group(at).unwrap().index().has_halves()));
+    assert_eq!(with_links(&cluster), 3);
+
+    cluster.stop_node(2).await;
+    cluster.cancel_in_root().await;
+    cluster.start_node(2).await;
+    cluster.whole_again(3).await;
+    cluster.until("the links are gone", || with_links(&cluster) == 0).await;
 }
 
 /// Its successor may have split a shard, and moved the bucket's objects to a shard that the former leader has not asked.

@@ -47,8 +47,6 @@ pub struct Splitting {
     /// Runs long scans of the index.
     lane: Lane,
     prepared: Mutex<BTreeMap<GroupId, (Split, Prepared)>>,
-    /// When a root leader last asked about the planned split of each shard, or this node first saw the plan.
-    asked: Mutex<BTreeMap<GroupId, (Split, Instant)>>,
     /// What the replicas last reported for each new shard, on the root leader.
     progress: Mutex<BTreeMap<GroupId, SplitProgress>>,
     /// The new shards of committed splits whose parents have lost the plan, and must prepare again.
@@ -67,8 +65,8 @@ pub struct SplitMetrics {
 
 impl Splitting {
     pub fn new(coordinator: Arc<Coordinator>, holds: Arc<BackupHolds>, lane: Lane) -> Self {
-        let (prepared, asked, progress, unprepared, finished, cancelled) = Default::default();
-        Self { coordinator, holds, lane, prepared, asked, progress, unprepared, finished, cancelled }
+        let (prepared, progress, unprepared, finished, cancelled) = Default::default();
+        Self { coordinator, holds, lane, prepared, progress, unprepared, finished, cancelled }
     }
 
     pub fn metrics(&self) -> SplitMetrics {
@@ -82,7 +80,6 @@ impl Splitting {
 
     /// How far this node has prepared a split.
     pub fn prepared(&self, split: Split) -> Prepared {
-        self.asked.lock().insert(split.parent, (split, Instant::now()));
         let found = self.prepared.lock().get(&split.parent).filter(|(known, _)| *known == split).copied();
         let (_, prepared) = found.unwrap_or((split, Prepared::default()));
         Prepared { held: self.holds.is_active(), ..prepared }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use holdfast_cluster::worker::{Activity, Throttle};
 use holdfast_wire::bucket::AckMode;
-use holdfast_wire::split::Split;
+use holdfast_wire::split::{Prepared, Split};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
 
@@ -16,8 +16,8 @@ use crate::index::command::Command;
 use crate::worker::GroupWorker;
 
 const RETRY_DELAY: Duration = Duration::from_secs(10);
-/// A root leader asks about its splits several times a second.
-const FORGOTTEN_AFTER: Duration = Duration::from_secs(60);
+/// The interval at which a shard's leader asks whether the root group has cancelled the split.
+const CANCELLATION_INTERVAL: Duration = Duration::from_secs(10);
 const THROTTLE: Throttle = Throttle::Proportional(3);
 /// The number of blobs that are linked at once.
 const LINK_BATCH_SIZE: usize = 4096;
@@ -34,12 +34,16 @@ impl GroupWorker for SplitPreparer {
     const THROTTLE: Option<Throttle> = Some(THROTTLE);
 
     fn is_due(&self, group: &RaftGroup) -> bool {
-        group.index().planned().is_some()
+        group.index().planned().is_some() || group.index().has_halves()
     }
 
     async fn work(&self, group: &Arc<RaftGroup>, activity: &Activity) {
-        let Some(split) = group.index().planned() else { return };
-        if let Err(error) = self.prepare(group, split, activity).await {
+        let worked = match group.index().planned() {
+            Some(split) => self.prepare(group, split, activity).await,
+            // The halves of a cancelled split would keep every later write in memory.
+            None => self.step(group).await.map(drop),
+        };
+        if let Err(error) = worked {
             tracing::warn!(group = %group.id(), error, "failed to prepare a shard for its split; will retry");
             activity.failed_in(group.id(), error);
             sleep(RETRY_DELAY).await;
@@ -50,14 +54,9 @@ impl GroupWorker for SplitPreparer {
 
 impl SplitPreparer {
     /// A late command of a former root leader can plan a split that has been cancelled. The plan would block erasure
-    /// coding and changes of voters for good. If the split is still wanted, the root leader plans it again.
-    async fn drop_if_forgotten(&self, group: &RaftGroup, split: Split) -> Result<(), String> {
-        let asked_at = {
-            let mut asked = self.splitting.asked.lock();
-            asked.retain(|parent, (known, _)| *parent != split.parent || *known == split);
-            asked.entry(split.parent).or_insert_with(|| (split, Instant::now())).1
-        };
-        if !group.leads() || asked_at.elapsed() < FORGOTTEN_AFTER {
+    /// coding and changes of voters for good.
+    async fn drop_if_cancelled(&self, group: &RaftGroup, split: Split) -> Result<(), String> {
+        if !group.leads() || proof::split_cancelled(&self.custody, split.child).await.is_none() {
             return Ok(());
         }
 
@@ -66,18 +65,26 @@ impl SplitPreparer {
         dropped.map(drop).map_err(|error| error.to_string())
     }
 
+    /// This may read rows and bodies from the disk.
+    async fn step(&self, group: &RaftGroup) -> Result<Option<Prepared>, String> {
+        let index = group.index().clone();
+        self.splitting.lane.run(move || index.prepare()).await.map_err(|error| error.to_string())
+    }
+
     async fn prepare(&self, group: &RaftGroup, split: Split, activity: &Activity) -> Result<(), String> {
         self.custody.blobs.note_parent(split.child, split.parent);
         let (mut blobs, mut flushed) = (Vec::new(), false);
+        let mut next_question = Instant::now();
         while group.index().planned() == Some(split) {
-            self.drop_if_forgotten(group, split).await?;
+            if Instant::now() >= next_question {
+                self.drop_if_cancelled(group, split).await?;
+                next_question = Instant::now() + CANCELLATION_INTERVAL;
+            }
+
             // A full disk can get relief only after a split.
             self.custody.blobs.check_space_within_reserve().map_err(|error| error.to_string())?;
             let began = Instant::now();
-            // This may read rows and bodies from the disk.
-            let index = group.index().clone();
-            let prepared = self.splitting.lane.run(move || index.prepare()).await;
-            let Some(prepared) = prepared.map_err(|error| error.to_string())? else { break };
+            let Some(prepared) = self.step(group).await? else { break };
             blobs.append(&mut group.index().to_be_shared());
             if blobs.len() >= LINK_BATCH_SIZE || prepared.ready && !blobs.is_empty() {
                 let together = std::mem::take(&mut blobs);
@@ -97,11 +104,7 @@ impl SplitPreparer {
             }
         }
         if group.index().lineage().child == Some(split.child) {
-            return self.custody.blobs.share(split.child, blobs).await.map_err(|error| error.to_string());
-        }
-        if let Some(proof) = proof::split_abandoned(&self.custody, group, split) {
-            tracing::info!(group = %group.id(), "the split was cancelled; deleting its links");
-            self.custody.blobs.delete(proof).await.map_err(|error| error.to_string())?;
+            self.custody.blobs.share(split.child, blobs).await.map_err(|error| error.to_string())?;
         }
         Ok(())
     }
