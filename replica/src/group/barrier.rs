@@ -173,6 +173,23 @@ impl RaftGroup {
         Ok(Some(ProposalPermit { leadership, _order: order }))
     }
 
+    /// Admits a split, and resets the barrier. The new shard inherits the voters, so it must not begin during a change:
+    /// the old voters may leave the parent before they apply the split, and it would never have a quorum.
+    ///
+    /// # Errors
+    /// Fails if this member is not the leader, or if the voters are changing.
+    pub(crate) async fn admit_split(&self) -> Result<ProposalPermit<'_>, CallError> {
+        let order = self.gate.order.read().await;
+        let leadership = self.leadership()?;
+        let mut barrier = self.gate.barrier.lock();
+        let GroupMembership { id, sets, .. } = self.membership();
+        barrier.take_if(|barrier| !barrier.sealed || (barrier.leadership, barrier.membership) != (leadership, id));
+        if barrier.is_some() || sets.len() > 1 {
+            return Err(CallError::unavailable("the shard's voters are changing"));
+        }
+        Ok(ProposalPermit { leadership, _order: order })
+    }
+
     fn valid_barrier(&self) -> Option<Barrier> {
         let barrier = self.gate.barrier.lock().clone()?;
         (self.leadership().ok()? == barrier.leadership && self.membership().id == barrier.membership).then_some(barrier)

@@ -52,7 +52,8 @@ impl RaftGroup {
         if let Some(proposed) = self.join(request, ack, deadline).await? {
             return Ok(proposed);
         }
-        self.propose_with(None, request, command, ack, deadline).await
+        let permit = if matches!(command, Command::Split { .. }) { Some(self.admit_split().await?) } else { None };
+        self.propose_with(permit, request, command, ack, deadline).await
     }
 
     /// Waits for the entry of an earlier attempt of `request`, whose caller has stopped waiting. Returns `None` if there

@@ -200,6 +200,10 @@ async fn change_voters(
     if group.leadership().ok() != Some(lead.leadership) {
         return Ok(());
     }
+    // A new shard needs a majority of these voters, and they learn of it only from this log until the map lists it.
+    if group.index().lineage().child.is_some_and(|child| custody.member.layout().map.group(child).is_none()) {
+        return Ok(());
+    }
     let coding = group.index().coding();
     let planted = |report: &CustodyReport| {
         PlantedBug::VoteEarly.is_planted() || PlantedBug::OldHeartbeat.is_planted() && report.whole_to > 0

@@ -152,6 +152,7 @@ async fn ack_all_does_not_overlook_a_voter_that_has_left_only_the_parent_of_a_sp
         for command in [Command::PlanSplit(SPLIT), Command::Split { child: CHILD, round: 1 }] {
             push(stand.cluster.host(1).member(), SHARD, &command, soon()).await.unwrap();
         }
+        stand.show_split().await;
         stand.order_voters(&[0, 1, 2]).await;
     };
     let attempt = || service.call(Request::Write(write.clone()), Body::empty());
@@ -162,4 +163,36 @@ async fn ack_all_does_not_overlook_a_voter_that_has_left_only_the_parent_of_a_sp
         let answer = answer.map(|(response, _)| response);
         assert!(matches!(&answer, Err(CallError::Unknown { reason }) if reason.contains("was split")), "{answer:?}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_shard_does_not_split_while_its_voters_change() {
+    let stand = Stand::start(4, NodeConfig::default()).await;
+    let (leader, target) = (stand.leader().unwrap(), stand.ids(&[0, 1, 2]));
+    let propose = |command| leader.propose(None, command, AckMode::Majority, soon());
+    propose(Command::PlanSplit(SPLIT)).await.unwrap();
+    leader.add_learners(leader.leadership().unwrap(), leader.membership().id, &stand.ids(&[0])).await.unwrap();
+    let barrier = leader.raise_barrier(&target, Epoch(9), soon()).await.unwrap().unwrap();
+
+    let split = propose(Command::Split { child: CHILD, round: 1 });
+    let (changed, split) = tokio::join!(biased; leader.change_voters(barrier), split);
+
+    assert_eq!((changed, leader.index().last_split()), (Ok(()), None));
+    assert_eq!(split.err(), Some(CallError::unavailable("the shard's voters are changing")));
+}
+
+#[tokio::test(start_paused = true)]
+async fn voters_stay_from_a_split_until_the_map_lists_the_new_shard() {
+    let stand = Stand::start(4, NodeConfig::default()).await;
+    let leader = stand.leader().unwrap();
+    let earlier = leader.raise_barrier(&stand.ids(&[0, 1, 2]), Epoch(9), soon()).await.unwrap().unwrap();
+    stand.split_unshown().await;
+    assert_eq!(leader.change_voters(earlier).await, Err("a concurrent write reset the barrier".to_owned()));
+
+    stand.order_voters(&[0, 1, 2]).await;
+    sleep(A_WHILE).await;
+    assert_eq!(stand.voters(), [1, 2, 3]);
+
+    stand.show_split().await;
+    stand.until_voters(&[0, 1, 2]).await;
 }

@@ -110,6 +110,15 @@ impl Stand {
         self.cluster.until("all voters have the new shard", || self.voters().iter().all(has_child)).await;
     }
 
+    /// Lets root catch up with a split that [`SHARD`] has made.
+    pub async fn show_split(&self) {
+        let root = self.cluster.host(self.cluster.leading(GroupId::ROOT).await);
+        let plan = RootCommand::PlanSplit { group: SHARD, at: SPLIT.at };
+        for command in [plan, RootCommand::CutSplit { child: CHILD }, RootCommand::EndSplit { child: CHILD }] {
+            propose(root.member(), None, command, soon()).await.unwrap();
+        }
+    }
+
     /// The handover test of [`SHARD`] for a node.
     pub async fn handover(&self, at: usize) -> Handover {
         let request = HandoverRequest::new(SHARD, self.id(at), false, Evidence::Verified(Requester::Command));
