@@ -113,7 +113,7 @@ async fn backlog(
     let has_news = |(feed, now): (Feed, Cursor)| {
         feed.extent.last > after.max(now.index) || now.retries != before.retries || now.lost != before.lost
     };
-    wait(group, until, || cursor(group, reader).is_none_or(has_news)).await;
+    wait(group, until, || cursor(group, reader).is_none_or(has_news)).await?;
     let page = group.index().reader().backlog(reader.bucket, &reader.name, after, limit);
     let Some(mut page) = page.map_err(CallError::unavailable)? else { return Ok(FeedResponse::NoFeed) };
     if let Some(gap) = page.gap.as_mut().filter(|gap| gap.time_ms == 0) {
@@ -149,17 +149,21 @@ async fn pull(group: &RaftGroup, pull: &Pull, until: Instant) -> Result<FeedResp
     let (index, range) = (group.index(), group.index().range());
     if let Some(after) = pull.after.filter(|_| range.is_none_or(|range| range.contains(pull.range.last))) {
         let has_news = |feed: Feed| !feed.extent.enabled || feed.extent.last.max(feed.extent.floor) > after;
-        wait(group, until, || index.range() != range || index.feed(pull.bucket).is_none_or(has_news)).await;
+        wait(group, until, || index.range() != range || index.feed(pull.bucket).is_none_or(has_news)).await?;
     }
     index.reader().pull(pull).map_err(CallError::unavailable)?.ok_or_else(|| moved(group))
 }
 
-/// Waits until `done`, at most until `until` or until the group stops.
-async fn wait(group: &RaftGroup, until: Instant, done: impl Fn() -> bool) {
+/// Waits until `done`, at most until `until`. Fails if the group stops, because a caller repeats an empty response at once.
+async fn wait(group: &RaftGroup, until: Instant, done: impl Fn() -> bool) -> Result<(), CallError> {
     loop {
         let applied = group.applied();
-        if done() || Instant::now() >= until || group.wait_applied(applied + 1, until).await.is_err() {
-            return;
+        if done() || Instant::now() >= until {
+            return Ok(());
+        }
+        match group.wait_applied(applied + 1, until).await {
+            Err(CallError::NotFresh) => return Ok(()),
+            waited => waited?,
         }
     }
 }

@@ -14,6 +14,7 @@ mod decay;
 mod disk_faults;
 mod documents;
 mod erasure;
+mod feeds;
 mod formats;
 mod handing_over;
 mod handover;
