@@ -44,6 +44,7 @@ use std::sync::Arc;
 use holdfast_wire::error::CallError;
 use holdfast_wire::handover::Requester;
 use holdfast_wire::id::GroupId;
+use tokio::time::Instant;
 
 use crate::blob::{BlobError, BlobStore};
 use crate::file::Lane;
@@ -59,6 +60,7 @@ pub(crate) struct Custody {
     pub verifications: Arc<verification::Verifications>,
     /// Identifies this process in handover tests.
     requester: Requester,
+    started: Instant,
     /// Runs long scans of the index.
     lane: Lane,
     /// Held while the queues are saved.
@@ -73,6 +75,7 @@ impl Custody {
     pub fn new(member: Arc<Member>, blobs: BlobStore, lane: Lane, limits: wanted::RepairLimits) -> Self {
         Self {
             requester: Requester::Node { started_ms: member.now_ms() },
+            started: Instant::now(),
             member,
             blobs,
             repair: Arc::new(wanted::Repair::new(limits)),

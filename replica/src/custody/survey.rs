@@ -29,6 +29,8 @@ const EXAMINE_TIMEOUT: Duration = Duration::from_secs(30);
 const READ_RATE: u64 = 20 << 20;
 /// A removed node sends no heartbeats, and is usually gone.
 const REMOVED_TIMEOUT: Duration = Duration::from_secs(2);
+/// A restart forgets the removed nodes. Those that still have data announce themselves within this time.
+const ANNOUNCED_WITHIN: Duration = Duration::from_secs(5);
 const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What the responding nodes have of one blob.
@@ -102,8 +104,8 @@ async fn verdict(custody: &Custody, group: &RaftGroup, blob: BlobId) -> Option<R
 }
 
 /// Asks the live nodes, members first, and the removed ones. Returns `None` as soon as the responses rebuild the blob,
-/// or if too few voters are alive for a verdict. The flag tells that a removed node is running, but cannot examine its
-/// file now, for example because its disk hangs.
+/// or if too few voters are alive for a verdict. The flag tells that a removed node may not be known yet, or is
+/// running but cannot examine its file now, for example because its disk hangs.
 async fn survey(
     custody: &Custody,
     group: &RaftGroup,
@@ -120,7 +122,7 @@ async fn survey(
         return None;
     }
     let mut survey = BlobSurvey::default();
-    let mut is_any_withheld = false;
+    let mut is_any_withheld = custody.started.elapsed() < ANNOUNCED_WITHIN;
     for node in nodes {
         let timeout = if is_listed(node) { timeout } else { REMOVED_TIMEOUT };
         match member.call(node, EXAMINE, &query, timeout).await {

@@ -3,7 +3,7 @@
 
 use super::custody::{A_WHILE, CHILD, SHARD, Stand, body};
 use super::*;
-use crate::custody::proof;
+use crate::custody::{proof, report};
 
 /// Node 3 is drained and node 0 replaces it in the shard, without node 3 learning of that.
 async fn replaced_unawares() -> Stand {
@@ -143,4 +143,22 @@ async fn the_directory_of_a_shard_that_does_not_run_here_goes_after_the_handover
     drop(blocked);
     stand.cluster.until("the directory is gone", || !stand.has(0, SHARD)).await;
     assert!((1..=3).filter(|at| stand.has(*at, SHARD)).count() >= 2);
+}
+
+/// A removed node may have the last copy, and a restart forgets its address.
+#[tokio::test(start_paused = true)]
+async fn a_node_calls_no_blob_lost_in_the_first_seconds_after_its_restart() {
+    let mut stand = Stand::start(4, NodeConfig::default()).await;
+    stand.cluster.kill(2);
+    stand.cluster.start_node(2).await;
+    let verdicts = || {
+        let report = report::own(&stand.cluster.host(2).handler.custody, SHARD).ok()?;
+        report.unreadable.0.map(|unreadable| (unreadable.blobs.lost, unreadable.blobs.unreachable))
+    };
+    stand.cluster.until("it runs the shard", || stand.cluster.group(2).is_some()).await;
+
+    drop(stand.deprive(&[1, 2, 3], &[SHARD]).await);
+    stand.cluster.until("it has a verdict", || verdicts().is_some()).await;
+    assert_eq!(verdicts(), Some((0, 1)));
+    stand.cluster.until("the blob is lost", || verdicts() == Some((1, 0))).await;
 }

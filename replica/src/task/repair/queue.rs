@@ -29,7 +29,7 @@ pub struct RepairQueueKeeper {
     samples: Option<BTreeMap<GroupId, u64>>,
     /// The group that took the last step of a comparison.
     turn: GroupId,
-    /// The live peers, and each group's version in the shard map, in the last round.
+    /// The live peers, also removed ones, and each group's version in the shard map, in the last round.
     live: Vec<NodeId>,
     epochs: BTreeMap<GroupId, Epoch>,
     saved: Instant,
@@ -110,7 +110,7 @@ impl RepairQueueKeeper {
     /// A parked blob is not tried again for a long time, so its verdict has to end with the facts that it rests on.
     fn expire_verdicts(&mut self, groups: &[Arc<RaftGroup>]) {
         let (member, layout) = (&self.custody.member, self.custody.member.layout());
-        let live = layout.nodes.iter().map(|node| node.id).filter(|node| member.peer(*node).is_some()).collect();
+        let live = member.peers().known().into_iter().filter(|node| member.peer(*node).is_some()).collect();
         let is_same = std::mem::replace(&mut self.live, live) == self.live;
         let before = std::mem::take(&mut self.epochs);
         for id in groups.iter().map(|group| group.id()) {
