@@ -67,14 +67,14 @@ impl InvariantChecker {
                 let GroupStatus { group, term, committed, applied, last_log, .. } = status;
                 let who = format!("group {group} on {}", name(at));
                 self.election(&status, &who)?;
-                if applied > committed || committed > last_log {
-                    return Err(format!(
-                        "order of marks: {who}: applied {applied}, committed {committed}, last {last_log}"
-                    ));
-                }
 
                 let now = Seen { term, committed, applied, life: machine.lives };
                 let before = self.members.insert((group, at), now).unwrap_or_default();
+                // Raft publishes no marks while it saves a vote, so an applied entry must show only in the next ones.
+                let has_published = before.life == now.life && (term, committed) != (before.term, before.committed);
+                if has_published && before.applied > committed || committed > last_log {
+                    return Err(format!("order of marks: {who}: {before:?} → {now:?}, last {last_log}"));
+                }
                 if term < before.term {
                     return Err(format!("term goes back: {who}: {} → {term}", before.term));
                 }

@@ -304,6 +304,8 @@ impl Cluster {
     pub fn mount(&mut self, at: usize, volume: Volume) -> Volume {
         self.swapped.push(at);
         let machine = &mut self.machines[at];
+        // A power cut that was aimed at the old volume must not hit it when it returns.
+        machine.disk.crash_after(1 << 60);
         Volume {
             id: std::mem::replace(&mut machine.id, volume.id),
             disk: std::mem::replace(&mut machine.disk, volume.disk),

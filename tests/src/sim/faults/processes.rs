@@ -112,11 +112,9 @@ impl Strike<'_, '_> {
     }
 
     pub(super) fn cut_power_at_an_operation(&mut self) -> Option<Fault> {
-        let machine = &mut self.site.cluster.machines[self.at];
+        let disk = self.site.cluster.machines[self.at].disk.clone();
         let operations = self.rng.below(30);
-        machine.disk.crash_after(operations);
-
-        let disk = machine.disk.clone();
+        disk.crash_after(operations);
         self.excuse(self.at, AIM_MS);
         let aim = Fault::new(format!("{} has {operations} file operations left", name(self.at)), AIM_MS);
         self.ambush(aim.or_until(move |_| disk.has_crashed()), vec![self.at])
