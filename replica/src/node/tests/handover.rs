@@ -162,3 +162,19 @@ async fn a_node_calls_no_blob_lost_in_the_first_seconds_after_its_restart() {
     assert_eq!(verdicts(), Some((0, 1)));
     stand.cluster.until("the blob is lost", || verdicts() == Some((1, 0))).await;
 }
+
+/// The deletion of an orphan can be under way when a late entry references it.
+#[tokio::test(start_paused = true)]
+async fn a_file_that_is_being_deleted_does_not_settle_its_repair() {
+    let stand = Stand::start(4, NodeConfig::default()).await;
+    let host = stand.cluster.host(2);
+    let deletion = host.blobs().condemn(SHARD, &[stand.blob]);
+    assert_eq!(deletion.blobs(), [stand.blob]);
+    host.handler.custody.repair.want(SHARD, stand.blob);
+    sleep(A_WHILE).await;
+    assert_eq!(report::own(&host.handler.custody, SHARD).unwrap().missing, 1);
+
+    host.blobs().remove(SHARD, stand.blob).await.unwrap();
+    drop(deletion);
+    stand.cluster.until("it has the blob again", || stand.has(2, SHARD)).await;
+}

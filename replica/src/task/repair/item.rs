@@ -38,6 +38,10 @@ pub async fn get(custody: &Custody, want: RepairItem, class: WorkClass) -> Repai
     if Instant::now() < until || share::called_for(row.k, custody.seat_in(&group)).is_none() {
         return RepairOutcome::Expected;
     }
+    // A deletion that is under way would take the file that a transfer finds or writes.
+    if custody.blobs.is_condemned(group.id(), blob) {
+        return RepairOutcome::Expected;
+    }
     let corrupt = corrupt || state == ShareState::Damaged;
     let coded = row.k.is_coded() || state == ShareState::OtherFragment;
     class.scope(transfer(custody, &group, blob, corrupt, coded)).await
