@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use super::cluster::{Cluster, DISK_HUNG_MS, Machine};
 use super::coding::rules::rebuilds;
 use super::custody::Custody;
+use super::plan::Kind;
 
 /// The interval between two checks, in milliseconds.
 const INTERVAL_MS: u64 = 1000;
@@ -121,8 +122,8 @@ fn false_claims(
     let mut claims = Vec::new();
     if machine.disk.hangs() && !machine.host.is_paused {
         let claim = format!("is said to serve, but its disk has hung since {} ms", machine.device.hung_ms);
-        // The time of the first probe and of a heartbeat comes on top of the limit.
-        claims.push((claim, 3 * DISK_HUNG_MS / 2));
+        // The time of the first probe and of a heartbeat comes on top of the limit. A probe reads only after its sync.
+        claims.push((claim, if cluster.plan.has(Kind::Stall) { 3 * DISK_HUNG_MS } else { 3 * DISK_HUNG_MS / 2 }));
     }
     if member.lost_blobs > 0 && blobs().all(|blob| rebuilt_by(blob, false)) {
         claims.push(("is said to lack a lost blob, but the disks rebuild every blob".to_owned(), 0));
