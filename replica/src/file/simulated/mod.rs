@@ -176,6 +176,13 @@ impl SimulatedFiles {
         self.disk.lock().faults.clear();
     }
 
+    /// Ends all faults, a lack of space, and a crash that is scheduled or has happened. Nothing is lost.
+    pub fn end_mishaps(&self) {
+        let mut disk = self.disk.lock();
+        disk.faults.clear();
+        (disk.crash_at, disk.crashed, disk.capacity) = (None, false, 1 << 40);
+    }
+
     /// Sets the total capacity in bytes. Writes beyond it fail with `ENOSPC`.
     pub fn set_capacity(&self, bytes: u64) {
         self.disk.lock().capacity = bytes;

@@ -6,9 +6,9 @@ use holdfast_wire::request::RenameObject;
 
 use super::custody::{A_WHILE, CHILD, SHARD, SPLIT, Stand, body, soon};
 use super::*;
-use crate::coordinator::push;
+use crate::coordinator::{propose, push};
 use crate::group::Holders;
-use crate::index::command::Command;
+use crate::index::command::{Command, RootCommand};
 
 #[tokio::test(start_paused = true)]
 async fn a_learner_that_lacks_one_blob_does_not_vote_and_the_object_is_named() {
@@ -195,4 +195,33 @@ async fn voters_stay_from_a_split_until_the_map_lists_the_new_shard() {
 
     stand.show_split().await;
     stand.until_voters(&[0, 1, 2]).await;
+}
+
+/// It has missed the split that created the shard, and the map has moved the shard elsewhere since.
+#[tokio::test(start_paused = true)]
+async fn a_split_does_not_wait_for_a_live_voter_that_does_not_run_the_shard() {
+    let mut stand = Stand::start(4, NodeConfig { log_retain_entries: 1, ..NodeConfig::default() }).await;
+    stand.cluster.kill(3);
+    for command in [Command::PlanSplit(SPLIT), Command::Split { child: CHILD, round: 1 }] {
+        push(stand.cluster.host(1).member(), SHARD, &command, soon()).await.unwrap();
+    }
+    let split_at = stand.leader().unwrap().applied();
+    stand.show_split().await;
+    for number in 0..80 {
+        stand.cluster.put(stand.bucket.id, &format!("e{number}/k"), b"x").await;
+    }
+    let is_purged = |at| stand.cluster.group(at).unwrap().log().first_index() > split_at;
+    stand.cluster.until("no log has the split", || is_purged(1) && is_purged(2)).await;
+
+    let _blocked = stand.deprive(&[0], &[CHILD]).await;
+    let root = stand.cluster.host(stand.cluster.leading(GroupId::ROOT).await);
+    let voters = stand.ids(&[0, 1, 2]).into_iter().collect();
+    propose(root.member(), None, RootCommand::SetVoters { group: CHILD, voters }, soon()).await.unwrap();
+    stand.cluster.start_node(3).await;
+    sleep(A_WHILE).await;
+    let child = stand.cluster.host(1).group(CHILD).unwrap();
+    assert!(child.status().voters.contains(&stand.id(3)) && stand.cluster.host(3).group(CHILD).is_err());
+
+    stand.cluster.order_split(CHILD).await.unwrap();
+    stand.cluster.until("the new shard has split again", || child.index().last_split().is_some()).await;
 }

@@ -120,8 +120,9 @@ async fn advance(
         return Ok(());
     }
     let voters = voters_of(member, parent);
-    let alive = voters.iter().filter(|voter| **voter == member.id() || member.peer(**voter).is_some());
-    let asked = alive.map(|voter| async move {
+    // A live voter may not run the shard, if it has missed the split that created it and is being replaced.
+    let hosts = hosts_of(member, parent);
+    let asked = voters.iter().filter(|voter| hosts.contains(voter)).map(|voter| async move {
         member.call(*voter, PREPARED, &split, TIMEOUT).await.map(|prepared| (*voter, prepared))
     });
     let answers = join_all(asked).await.into_iter().collect::<Result<Vec<_>, _>>()?;

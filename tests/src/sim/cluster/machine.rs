@@ -44,9 +44,9 @@ impl Volume {
         Self { id: None, disk: SimulatedFiles::new(seed).with_clock(clock), engine: MemoryEngine::with_power_cuts() }
     }
 
-    /// A volume on which no node has run yet. A copy does not inherit the fault that has filled its original.
+    /// A volume on which no node has run yet. A copy does not inherit the faults of its original.
     pub fn of(disk: SimulatedFiles, engine: MemoryEngine) -> Self {
-        disk.set_capacity(1 << 40);
+        disk.end_mishaps();
         Self { id: None, disk, engine }
     }
 }
@@ -305,7 +305,7 @@ impl Cluster {
         self.swapped.push(at);
         let machine = &mut self.machines[at];
         // A power cut that was aimed at the old volume must not hit it when it returns.
-        machine.disk.crash_after(1 << 60);
+        machine.disk.end_mishaps();
         Volume {
             id: std::mem::replace(&mut machine.id, volume.id),
             disk: std::mem::replace(&mut machine.disk, volume.disk),
