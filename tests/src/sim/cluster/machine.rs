@@ -94,7 +94,7 @@ impl Machine {
         });
         let engine = MemoryEngine::with_power_cuts();
         engine.write(rows.collect(), Durability::Synced).expect("an engine in memory cannot fail");
-        Volume { id: self.id, disk: self.disk.fork(), engine }
+        Volume { id: self.id, ..Volume::of(self.disk.fork(), engine) }
     }
 }
 

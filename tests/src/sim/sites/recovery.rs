@@ -78,7 +78,7 @@ async fn salvage(site: &Handle, config: NodeConfig) -> Result<Volume, String> {
 
     let copied = site.with_run(|run| {
         let cluster = &run.cluster;
-        let others = cluster.machines[1..].iter().filter(|_| cluster.erasure).map(|other| other.disk.fork());
+        let others = cluster.machines[1..].iter().filter(|_| cluster.erasure).map(|other| other.copy_volume().disk);
         (cluster.machines[0].copy_volume(), others.collect::<Vec<_>>(), first_may_lag(cluster))
     });
     let (volume, others, lose_coded) = copied.await;
