@@ -76,6 +76,7 @@ async fn verdict(custody: &Custody, group: &RaftGroup, blob: BlobId) -> Option<R
     let (member, query) = (&custody.member, BlobQuery { group: group.id(), blob });
     let row = || group.index().reader().blob_row(blob).ok()?.filter(|row| row.references > 0);
     let (before, read_time) = ((row()?.k, group.membership()), Duration::from_secs(row()?.len / READ_RATE));
+    let began = Instant::now();
     let (survey, is_any_withheld) = survey(custody, group, query, EXAMINE_TIMEOUT + read_time).await?;
     // The others may have deleted, recoded or moved the blob by an entry that this replica has yet to apply.
     group.confirm(Instant::now() + READ_INDEX_TIMEOUT).await.ok()?;
@@ -98,14 +99,17 @@ async fn verdict(custody: &Custody, group: &RaftGroup, blob: BlobId) -> Option<R
     dispensable.retain(|node| !responded.contains(node) && !membership.nodes.contains(node));
     let is_accounted_for = |node: NodeId| responded.contains(&node) || dispensable.contains(&node);
     let is_lost = !is_any_withheld && layout.nodes.iter().all(|node| is_accounted_for(node.id));
+    if is_lost && began < custody.started + ANNOUNCED_WITHIN {
+        return None;
+    }
     dispensable.extend(responded.iter().filter(|node| survey.is_dispensable(**node, staying)));
     custody.repair.surveyed(query, dispensable, read_time);
     Some(if is_lost { RepairOutcome::Lost } else { RepairOutcome::Unreachable })
 }
 
 /// Asks the live nodes, members first, and the removed ones. Returns `None` as soon as the responses rebuild the blob,
-/// or if too few voters are alive for a verdict. The flag tells that a removed node may not be known yet, or is
-/// running but cannot examine its file now, for example because its disk hangs.
+/// or if too few voters are alive for a verdict. The flag tells that a removed node is running, but cannot examine its
+/// file now, for example because its disk hangs.
 async fn survey(
     custody: &Custody,
     group: &RaftGroup,
@@ -122,7 +126,7 @@ async fn survey(
         return None;
     }
     let mut survey = BlobSurvey::default();
-    let mut is_any_withheld = custody.started.elapsed() < ANNOUNCED_WITHIN;
+    let mut is_any_withheld = false;
     for node in nodes {
         let timeout = if is_listed(node) { timeout } else { REMOVED_TIMEOUT };
         match member.call(node, EXAMINE, &query, timeout).await {

@@ -158,8 +158,8 @@ async fn a_node_calls_no_blob_lost_in_the_first_seconds_after_its_restart() {
     stand.cluster.until("it runs the shard", || stand.cluster.group(2).is_some()).await;
 
     drop(stand.deprive(&[1, 2, 3], &[SHARD]).await);
-    stand.cluster.until("it has a verdict", || verdicts().is_some()).await;
-    assert_eq!(verdicts(), Some((0, 1)));
+    sleep(Duration::from_secs(2)).await;
+    assert_eq!(verdicts(), None);
     stand.cluster.until("the blob is lost", || verdicts() == Some((1, 0))).await;
 }
 
