@@ -138,7 +138,8 @@ async fn no_rewind_is_planned_while_a_clock_that_is_behind_could_pass_for_a_setb
     let read = Read::History(HistoryQuery::Plan(query));
     let freshness = Freshness::Mode(ReadMode::Strong);
     let read = ReadRequest { group: vault.shard, freshness, deadline_ms: 2000, read, range: Default::default() };
-    let answer = vault.cluster.running_node(0).service().call(Request::Read(read), Body::empty()).await;
+    let leader = vault.cluster.running_node(vault.cluster.leading(vault.shard).await);
+    let answer = leader.service().call(Request::Read(read), Body::empty()).await;
 
     let answer = answer.map(|(response, _)| response);
     assert!(matches!(&answer, Err(CallError::Unavailable { reason }) if reason.contains("in doubt")), "{answer:?}");
