@@ -168,7 +168,8 @@ async fn ack_all_does_not_overlook_a_voter_that_has_left_only_the_parent_of_a_sp
 #[tokio::test(start_paused = true)]
 async fn a_shard_does_not_split_while_its_voters_change() {
     let stand = Stand::start(4, NodeConfig::default()).await;
-    let (leader, target) = (stand.leader().unwrap(), stand.ids(&[0, 1, 2]));
+    let leader = stand.leader().unwrap();
+    let target = stand.ids(&[0, 1, 2]);
     let propose = |command| leader.propose(None, command, AckMode::Majority, soon());
     propose(Command::PlanSplit(SPLIT)).await.unwrap();
     leader.add_learners(leader.leadership().unwrap(), leader.membership().id, &stand.ids(&[0])).await.unwrap();

@@ -15,7 +15,8 @@ async fn a_pull_that_waits_fails_when_its_group_stops() {
     cluster.ask(Request::Root(RootRequest::ChangeBucket { request: request_id(), name, change })).await;
 
     let shard = cluster.group(0).unwrap();
-    let (range, after) = (shard.index().range().unwrap(), Some(shard.applied()));
+    let range = shard.index().range().unwrap();
+    let after = Some(shard.applied());
     let pull =
         Pull { bucket, range, prefix: String::new(), after, limit: 10, wait_ms: 5000, reader: TrailingField(None) };
     let request = Request::Feed(FeedRequest::Pull { group: shard.id(), pull });

@@ -76,7 +76,8 @@ impl Strike<'_, '_> {
     }
 
     pub(super) fn pause(&mut self) -> Option<Fault> {
-        let (at, ms) = (self.at, self.outage_ms);
+        let at = self.at;
+        let ms = self.outage_ms;
         self.site.cluster.machines[at].host.is_paused = true;
         Some(Fault::new(format!("{} is paused for {ms} ms", name(at)), ms).undone_by(move |cluster| {
             cluster.machines[at].host.is_paused = false;

@@ -34,7 +34,8 @@ impl Simulation {
         }
         victims.iter().for_each(|at| self.cluster.take_down(*at, u64::MAX));
 
-        let (archive, handle) = (self.archive.clone(), handle.clone());
+        let archive = self.archive.clone();
+        let handle = handle.clone();
         let served = self.on_clients(&format!("the archive is served without [{}]", names(&victims)), async move {
             archive.add_one().await;
             archive.read_first(archive.acknowledged(), &handle).await

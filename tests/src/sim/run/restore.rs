@@ -59,7 +59,8 @@ impl Simulation {
         }
 
         let connect = Handle::connect(&self.cluster);
-        let (archive, ledger) = (origin.archive.clone(), origin.ledger.clone());
+        let archive = origin.archive.clone();
+        let ledger = origin.ledger.clone();
         self.on_clients("the restored objects are read", async move {
             let handle = connect.await;
             persist(|| handle.admin.cluster.read_expiry()).await.pause.ok_or("restored: expiry is not paused")?;
