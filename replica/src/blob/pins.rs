@@ -2,6 +2,9 @@
 //!
 //! A leader first counts a blob's holders and then proposes the entry. Nothing references the blob in between, so each
 //! holder *pins* it. A deletion *condemns* a blob before it checks the index. A blob is never both.
+//!
+//! A pin can expire while an admitted write is delayed. The deletion of an orphan therefore also waits for a *fence*, an
+//! entry that follows every write that the leader has admitted.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -13,32 +16,16 @@ use tokio::time::Instant;
 
 use super::store::{BlobStore, BlobStoreShared};
 
-/// Longer than an upload waits for its last copy plus the time for which a leader trusts its count.
+/// Longer than the time for which a leader trusts a count, which begins before the pin.
 const PIN_DURATION: Duration = Duration::from_secs(20);
-/// A pin lasts this much longer once it is found expired. The process may have been paused, and the proposal that relies
-/// on the pin then needs a moment to show in the leader's log.
-const PIN_EXTENSION: Duration = Duration::from_secs(3);
-
-struct BlobPin {
-    expires: Instant,
-    is_extended: bool,
-}
-
-impl BlobPin {
-    fn holds(&mut self, now: Instant) -> bool {
-        if now >= self.expires && !self.is_extended {
-            *self = Self { expires: now + PIN_EXTENSION, is_extended: true };
-        }
-        now < self.expires
-    }
-}
 
 #[derive(Default)]
 pub(super) struct BlobPins(Mutex<BlobPinState>);
 
 #[derive(Default)]
 struct BlobPinState {
-    pinned: HashMap<(GroupId, BlobId), BlobPin>,
+    /// When each pin expires.
+    pinned: HashMap<(GroupId, BlobId), Instant>,
     condemned: HashSet<(GroupId, BlobId)>,
     /// Expired pins are dropped once there are more pins than this.
     prune_above: usize,
@@ -74,10 +61,10 @@ impl BlobStore {
             return false;
         }
         if state.pinned.len() > state.prune_above {
-            state.pinned.retain(|_, pin| pin.holds(now));
-            state.prune_above = 3 * state.pinned.len() / 2 + 64;
+            state.pinned.retain(|_, expires| *expires > now);
+            state.prune_above = 2 * state.pinned.len() + 64;
         }
-        state.pinned.insert((group, id), BlobPin { expires: now + PIN_DURATION, is_extended: false });
+        state.pinned.insert((group, id), now + PIN_DURATION);
         true
     }
 
@@ -95,7 +82,7 @@ impl BlobStore {
     pub fn condemn(&self, group: GroupId, blobs: &[BlobId]) -> DeletionGuard {
         let (mut state, now) = (self.0.pins.0.lock(), Instant::now());
         let mut condemn = |blob: &BlobId| {
-            state.pinned.get_mut(&(group, *blob)).is_none_or(|pin| !pin.holds(now))
+            state.pinned.get(&(group, *blob)).is_none_or(|expires| *expires <= now)
                 && state.condemned.insert((group, *blob))
         };
         let blobs = blobs.iter().copied().filter(|blob| condemn(blob)).collect();

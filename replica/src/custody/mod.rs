@@ -103,6 +103,8 @@ pub enum ProofError {
     /// The shard's leader did not run the test.
     #[error("shard {0} cannot confirm a handover: {1}")]
     Unconfirmed(GroupId, CallError),
+    #[error("shard {0} cannot confirm that no write is about to reference the files: {1}")]
+    Unfenced(GroupId, CallError),
     /// A shard was split or has left this node while the proof was being made, or the shard map is out of date.
     #[error("the shards changed during the check")]
     Changed,

@@ -1,10 +1,12 @@
 //! The proofs that a node needs to delete blob files.
 #![expect(clippy::disallowed_methods, reason = "this module makes the proofs")]
 
+use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_cluster::membership::NodeLink;
+use holdfast_wire::error::CallError;
 use holdfast_wire::handover::{Evidence, Handover, Unverified};
 use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::planted::PlantedBug;
@@ -14,9 +16,10 @@ use super::descendants::{self, Descendants};
 use super::{Custody, ProofError};
 use crate::blob::DeletionProof;
 use crate::group::RaftGroup;
-use crate::protocol::SPLIT_CANCELLED;
+use crate::protocol::{FENCE, SPLIT_CANCELLED};
 
 const ROOT_TIMEOUT: Duration = Duration::from_secs(2);
+const FENCE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// *Unreferenced*: covers those of `candidates` that the shard's applied state does not reference and that no write
 /// is about to reference. Younger shards that reference one have their own link on return, or have verified it.
@@ -28,6 +31,38 @@ pub async fn unreferenced(
     group: &RaftGroup,
     candidates: &[BlobId],
 ) -> Result<DeletionProof, ProofError> {
+    unreferenced_after(custody, group, candidates, ready(Ok(()))).await
+}
+
+/// *Unreferenced*, for files that no entry has referenced so far. A write that has counted one of them may be delayed for
+/// longer than the pin lasts. If it was admitted, it precedes the fence. Otherwise its count has expired with the pin, and
+/// the next count finds the file condemned.
+pub async fn orphaned(
+    custody: &Custody,
+    group: &RaftGroup,
+    candidates: &[BlobId],
+) -> Result<DeletionProof, ProofError> {
+    let fence = async { pass_fence(custody, group).await.map_err(|error| ProofError::Unfenced(group.id(), error)) };
+    unreferenced_after(custody, group, candidates, fence).await
+}
+
+async fn pass_fence(custody: &Custody, group: &RaftGroup) -> Result<(), CallError> {
+    let member = &*custody.member;
+    let id = group.id();
+    let deadline = Instant::now() + FENCE_TIMEOUT;
+
+    let ask = |leader: Arc<NodeLink>, within| member.call(leader.node, FENCE, &id, within);
+    let index = member.router().at_leader(id, FENCE_TIMEOUT, deadline, ask).await?;
+    group.catch_up(index, deadline).await
+}
+
+/// Awaits `caught_up` between condemning the candidates and reading the index.
+async fn unreferenced_after(
+    custody: &Custody,
+    group: &RaftGroup,
+    candidates: &[BlobId],
+    caught_up: impl Future<Output = Result<(), ProofError>>,
+) -> Result<DeletionProof, ProofError> {
     let split = group.index().last_split();
     let heirs = match split.filter(|_| !PlantedBug::OrphanEarly.is_planted()) {
         Some(split) => Some(Descendants::after(custody, split).await?),
@@ -36,6 +71,10 @@ pub async fn unreferenced(
     // Condemn before reading the index, because a pin ends when its entry is applied.
     let condemned = custody.blobs.condemn(group.id(), candidates);
     let careless = PlantedBug::CollectsUploads.is_planted();
+    if !condemned.blobs().is_empty() && !careless && !PlantedBug::OrphanEarly.is_planted() {
+        caught_up.await?;
+    }
+
     let mut blobs = Vec::new();
     for blob in if careless { candidates } else { condemned.blobs() } {
         blobs.extend((group.index().references(*blob)? == 0).then_some(*blob));

@@ -22,15 +22,17 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::Precondition;
 use parking_lot::Mutex;
 use tokio::sync::{RwLock, RwLockReadGuard};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 use super::RaftGroup;
 use super::quorum::is_quorum;
 use crate::index::command::Command;
 use crate::raft::types::{LeaderId, LogId};
 
-/// How long a count of a blob's holders stays valid. Holders pin the blob for longer than this.
-const COUNT_VALIDITY: Duration = Duration::from_secs(4);
+/// How long a count of a blob's holders stays valid after it has begun. Holders pin the blob for longer than this.
+const COUNT_VALIDITY: Duration = Duration::from_secs(14);
+/// Every release applies this command, and it changes nothing.
+const EMPTY_COMMAND: Command = Command::Collect { before_ms: 0 };
 
 /// A group's newest membership, committed or not.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,10 +49,28 @@ pub struct GroupMembership {
 #[derive(Clone, Debug)]
 pub struct Holders {
     pub nodes: Vec<NodeId>,
-    /// [`GroupMembership::id`] when the count began. A node may have left and deleted its copies since.
-    pub membership: Option<LogId>,
-    /// When the count finished.
-    pub counted: Instant,
+    pub start: CountStart,
+}
+
+/// The state of a group before any holder was asked, from [`RaftGroup::begin_count`].
+#[derive(Clone, Copy, Debug)]
+pub struct CountStart {
+    /// A node may have left and deleted its copies since.
+    membership: Option<LogId>,
+    /// While a machine is suspended, its monotonic clock may stand still, but it loses the leadership.
+    leadership: Option<LeaderId>,
+    time: Instant,
+}
+
+impl CountStart {
+    /// Whether the holders still pin the blob.
+    pub fn is_recent(&self) -> bool {
+        self.time.elapsed() < COUNT_VALIDITY
+    }
+
+    fn is_valid_in(&self, leadership: LeaderId, membership: Option<LogId>) -> bool {
+        self.leadership == Some(leadership) && self.membership == membership && self.is_recent()
+    }
 }
 
 /// A barrier. It is valid for one leadership, one membership and one set of new voters.
@@ -82,8 +102,8 @@ impl Barrier {
 /// Orders blob writes relative to barriers.
 #[derive(Default)]
 pub(super) struct BarrierGate {
-    /// Shared from admitting a write until it is submitted; exclusive for raising a barrier. So a write that did not
-    /// see the barrier comes before it in the log.
+    /// Shared from admitting a write until it is submitted; exclusive for raising a barrier or a fence. So a write
+    /// that did not see the barrier comes before it in the log.
     order: RwLock<()>,
     barrier: Mutex<Option<Barrier>>,
 }
@@ -120,6 +140,10 @@ impl RaftGroup {
         self.membership().sets.into_iter().chain(sealed).collect()
     }
 
+    pub(crate) fn begin_count(&self) -> CountStart {
+        CountStart { membership: self.membership().id, leadership: self.leadership().ok(), time: Instant::now() }
+    }
+
     /// Admits a write whose blob is on `holders`. Returns `None` if they have to be counted again.
     ///
     /// # Errors
@@ -131,7 +155,7 @@ impl RaftGroup {
         let GroupMembership { id, mut sets, .. } = self.membership();
         barrier.take_if(|barrier| (barrier.leadership, barrier.membership) != (leadership, id));
         sets.extend(barrier.iter().filter(|barrier| barrier.sealed).map(|barrier| barrier.target.clone()));
-        let current = holders.membership == id && holders.counted.elapsed() < COUNT_VALIDITY;
+        let current = holders.start.is_valid_in(leadership, id);
         if !(current && is_quorum(&sets, &holders.nodes) || PlantedBug::HoldersStale.is_planted()) {
             return Ok(None);
         }
@@ -162,7 +186,7 @@ impl RaftGroup {
             return Ok(None);
         }
         if !PlantedBug::SeatsUnchecked.is_planted() {
-            let current = holders.membership == id && holders.counted.elapsed() < COUNT_VALIDITY;
+            let current = holders.start.is_valid_in(leadership, id);
             let alone = nodes.iter().eq(voters) && matches!(&sets[..], [set] if set.len() == nodes.len());
             if !alone || !current || barrier.as_ref().is_some_and(|barrier| barrier.sealed) {
                 return Ok(None);
@@ -188,6 +212,18 @@ impl RaftGroup {
             return Err(CallError::unavailable("the shard's voters are changing"));
         }
         Ok(ProposalPermit { leadership, _order: order })
+    }
+
+    /// Commits an entry behind every write that has been admitted, and returns its index.
+    ///
+    /// # Errors
+    /// Fails if this member is not the leader, or if the entry is not committed in time.
+    pub(crate) async fn fence(&self, deadline: Instant) -> Result<u64, CallError> {
+        let order = timeout_at(deadline, self.gate.order.write()).await;
+        drop(order.map_err(|_| CallError::unavailable("an admitted write has not been proposed yet"))?);
+
+        let committed = self.propose_in(self.leadership()?, None, EMPTY_COMMAND, deadline).await?;
+        Ok(committed.index)
     }
 
     fn valid_barrier(&self) -> Option<Barrier> {
@@ -224,8 +260,7 @@ impl RaftGroup {
             Barrier { index: 0, leadership, membership: membership.id, epoch, target, newcomers, sealed: false };
         *self.gate.barrier.lock() = Some(raised);
         drop(order);
-        // Every release applies this command, and it changes nothing.
-        let committed = self.propose_in(leadership, None, Command::Collect { before_ms: 0 }, deadline).await?;
+        let committed = self.propose_in(leadership, None, EMPTY_COMMAND, deadline).await?;
         Ok(self.gate.barrier.lock().as_mut().map(|barrier| {
             barrier.index = committed.index;
             barrier.clone()

@@ -115,6 +115,8 @@ pub const PULL: Endpoint<BlobQuery, bool> = Endpoint::since(2, "/blob/pull");
 pub const RESTORE: Endpoint<RestoreRequest, bool> = Endpoint::since(3, "/blob/restore");
 /// Keeps the files of these blobs for a read.
 pub const LEASE: Endpoint<Vec<BlobId>, ()> = Endpoint::since(5, "/blob/lease");
+/// Makes a group's leader commit an entry behind every write that it has admitted. Returns the entry's index.
+pub const FENCE: Endpoint<GroupId, u64> = Endpoint::since(6, "/blob/fence");
 /// Deletes a blob unless an entry references it.
 pub const RECLAIM: Endpoint<BlobQuery, ()> = Endpoint::since(1, "/blob/reclaim");
 pub const REPORT: Endpoint<GroupId, CustodyReport> = Endpoint::since(2, "/custody/report");

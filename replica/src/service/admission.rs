@@ -24,8 +24,8 @@ use crate::protocol::BlobQuery;
 
 /// How often holders are counted for one write while the membership keeps changing.
 const ATTEMPTS: usize = 4;
-/// An upload that no write has referenced after this long is forgotten.
-const UPLOAD_RETENTION: Duration = Duration::from_secs(10);
+/// A write that comes this long after its upload has the holders counted again.
+const UPLOAD_RETENTION: Duration = Duration::from_secs(4);
 /// For how long a write is retried, instead of falling back to copies, after a healthy voter has not responded to its
 /// count. Busy disks add to it.
 const RECOUNT_PERIOD: Duration = Duration::from_secs(2);
@@ -39,13 +39,15 @@ struct CountedUpload {
     len: u64,
     /// The fragments that the holders have; `None` for copies.
     code: Option<DirectPlan>,
+    expires: Instant,
 }
 
 impl Uploads {
-    fn insert(&self, blob: BlobQuery, upload: CountedUpload) {
+    fn insert(&self, blob: BlobQuery, holders: Holders, len: u64, code: Option<DirectPlan>) {
+        let now = Instant::now();
         let mut uploads = self.0.lock();
-        uploads.retain(|_, upload| upload.holders.counted.elapsed() < UPLOAD_RETENTION);
-        uploads.insert(blob, upload);
+        uploads.retain(|_, upload| now < upload.expires);
+        uploads.insert(blob, CountedUpload { holders, len, code, expires: now + UPLOAD_RETENTION });
     }
 }
 
@@ -82,7 +84,7 @@ impl Recounts {
 
 /// Records which nodes have confirmed their copies of an upload.
 pub fn uploaded(handler: &Handler, blob: BlobQuery, holders: Holders, len: u64) {
-    handler.uploads.insert(blob, CountedUpload { holders, len, code: None });
+    handler.uploads.insert(blob, holders, len, None);
 }
 
 /// Records which nodes have confirmed their fragments of an upload.
@@ -94,7 +96,7 @@ pub fn uploaded_fragments(
     k: CodeWidth,
     seats: BTreeMap<NodeId, Seat>,
 ) {
-    handler.uploads.insert(blob, CountedUpload { holders, len, code: Some(DirectPlan { k, seats }) });
+    handler.uploads.insert(blob, holders, len, Some(DirectPlan { k, seats }));
 }
 
 /// The permit for an entry that references a new blob.
@@ -127,18 +129,20 @@ pub async fn admit<'a>(
     let other_length = || CallError::Malformed { reason: "the blob has an unexpected length".to_owned() };
     let admissible = || direct::admissible(erasure, group).filter(|_| may_code);
     let upload = handler.uploads.0.lock().remove(&blob);
-    if let Some(CountedUpload { holders, len: held, code }) = upload {
+    if let Some(CountedUpload { holders, len: held, code, expires }) = upload {
         if held != len {
             return Err(other_length());
         }
-        if (code.is_none() || code == admissible() || may_code && PlantedBug::SeatsUnchecked.is_planted())
+        if Instant::now() < expires
+            && (code.is_none() || code == admissible() || may_code && PlantedBug::SeatsUnchecked.is_planted())
             && let Some(admission) = permit(group, holders, code).await?
         {
             return Ok(admission);
         }
     }
     for _ in 0..ATTEMPTS {
-        let (membership, sets) = (group.membership().id, group.voter_sets());
+        let start = group.begin_count();
+        let sets = group.voter_sets();
         let voters: BTreeSet<NodeId> = sets.iter().flatten().copied().map(NodeId).collect();
         // A copy that is not counted resets the barrier, or makes `ack=all` ask again.
         let mut wanted = next_voters(custody, group.id(), &sets).unwrap_or_default();
@@ -157,7 +161,7 @@ pub async fn admit<'a>(
                 let served = direct::served_by(&plan, &found);
                 let mut unserved = plan.voters();
                 unserved.retain(|voter| !served.contains(voter));
-                let holders = Holders { nodes: served, membership, counted: Instant::now() };
+                let holders = Holders { nodes: served, start };
                 if let Some(admission) = permit(group, holders, Some(plan)).await? {
                     return Ok(admission);
                 }
@@ -194,7 +198,7 @@ pub async fn admit<'a>(
             let reason = format!("{} of {} voters hold the uploaded blob", voters.len() - lacking.len(), voters.len());
             return Err(CallError::Unavailable { reason });
         }
-        let holders = Holders { nodes, membership, counted: Instant::now() };
+        let holders = Holders { nodes, start };
         if let Some(admission) = permit(group, holders, None).await? {
             return Ok(admission);
         }

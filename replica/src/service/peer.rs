@@ -28,11 +28,11 @@ use crate::erasure::{assemble, restore};
 use crate::index::command::CommandOutcome;
 use crate::protocol::{
     ABORT_BATCH, ADDRESS, APPEND, APPEND_PROGRESS, AUDIT_FIND, AUDIT_PUBLISH, Append, Appended, BALANCE, BLOB_LOSS,
-    BlobQuery, CHECK_FILES, CONFIRM_COPIES, DISK_TEST, ECHO, EXAMINE, FIGURES, FORMAT_REPORT, GATEWAY_WORKERS, HOLDS,
-    HOLDS_FORM, HOLDS_SHARE, INTACT, INTACT_FORM, INVENTORY, KEYS_FIND, KEYS_PUBLISH, LEASE, LINK_TEST, MARKS, MIDDLE,
-    NEXT_NODE_ID, PLACE, PREPARED, PROBE, PULL, PURGED, RECLAIM, REPORT, RESTORE, ROUND, RoundRequest, RoundResponse,
-    SCRUB, SCRUB_LOST, SCRUB_UNREADABLE, SHARD, SIGN_IN, SNAPSHOT, SPLIT, SPLIT_CANCELLED, ShardCommand, TRAFFIC_FIND,
-    TRAFFIC_PUBLISH, TRANSFER, VERIFY, VOTE, WORKERS,
+    BlobQuery, CHECK_FILES, CONFIRM_COPIES, DISK_TEST, ECHO, EXAMINE, FENCE, FIGURES, FORMAT_REPORT, GATEWAY_WORKERS,
+    HOLDS, HOLDS_FORM, HOLDS_SHARE, INTACT, INTACT_FORM, INVENTORY, KEYS_FIND, KEYS_PUBLISH, LEASE, LINK_TEST, MARKS,
+    MIDDLE, NEXT_NODE_ID, PLACE, PREPARED, PROBE, PULL, PURGED, RECLAIM, REPORT, RESTORE, ROUND, RoundRequest,
+    RoundResponse, SCRUB, SCRUB_LOST, SCRUB_UNREADABLE, SHARD, SIGN_IN, SNAPSHOT, SPLIT, SPLIT_CANCELLED, ShardCommand,
+    TRAFFIC_FIND, TRAFFIC_PUBLISH, TRANSFER, VERIFY, VOTE, WORKERS,
 };
 use crate::task::slow_node::{disk_test, link_test};
 
@@ -153,6 +153,9 @@ fn serve_custody(routes: &mut Routes<Handler>) {
     routes.serve_now(LEASE, |node, blobs| {
         node.custody.blobs.leases().grant(blobs);
         Ok(())
+    });
+    routes.serve(FENCE, |node, group| async move {
+        node.member.group(group)?.fence(Instant::now() + super::DEFAULT_TIMEOUT).await
     });
     routes.serve(RECLAIM, |node, query| async move { upload::drop_here(&node, query.group, query.blob).await });
     routes.serve_now(REPORT, |node, group| report::own(&node.custody, group));

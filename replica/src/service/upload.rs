@@ -24,8 +24,6 @@ use crate::protocol::{BlobQuery, RECLAIM};
 use crate::task::members::keeps_up;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
-/// After a longer upload the holders are counted again, because the pin of the first to finish may be about to expire.
-const RECOUNT_AFTER: Duration = Duration::from_secs(10);
 
 /// Receives a body and replicates it. Responds once every voter has its fragment on disk, or a majority has copies.
 /// `body.len` is the length that the gateway announced.
@@ -38,8 +36,7 @@ pub async fn upload(handler: &Handler, id: GroupId, blob: BlobId, body: Body) ->
         return Err(CallError::NotLeader { leader: Some(leader.node.id) });
     }
 
-    let began = Instant::now();
-    let membership = group.membership().id;
+    let start = group.begin_count();
     let sets = group.voter_sets();
     let followers = followers(handler, &group, &sets);
     let (form, plan) = match fragments(handler, &group, &followers, body.len) {
@@ -49,7 +46,7 @@ pub async fn upload(handler: &Handler, id: GroupId, blob: BlobId, body: Body) ->
     let own = handler.member.id();
     if !group.leads() {
         let leader = group.leader().filter(|leader| *leader != own);
-        let is_slow = |node: NodeId| handler.member.view().is_slow_writer(node, began);
+        let is_slow = |node: NodeId| handler.member.view().is_slow_writer(node, Instant::now());
         let is_fit =
             leader.is_some_and(|leader| handler.member.peer(leader).is_some() && (!is_slow(own) || is_slow(leader)));
         if !(is_fit && sets.iter().any(|voters| voters.contains(&own.0)) && has_room(handler)) {
@@ -85,9 +82,9 @@ pub async fn upload(handler: &Handler, id: GroupId, blob: BlobId, body: Body) ->
         (Err(_), _) => {}
     }
 
-    if group.leads() && began.elapsed() < RECOUNT_AFTER {
+    if group.leads() && start.is_recent() {
         let query = BlobQuery { group: id, blob };
-        let holders = Holders { nodes: nodes.clone(), membership, counted: Instant::now() };
+        let holders = Holders { nodes: nodes.clone(), start };
         match plan.ok().filter(|_| left_out.is_none()) {
             Some(plan) => admission::uploaded_fragments(handler, query, holders, len, plan.k, plan.seats),
             None => admission::uploaded(handler, query, holders, len),

@@ -39,8 +39,7 @@ async fn a_voter_stays_while_the_others_that_stay_lack_a_blob() {
 }
 
 fn counted(stand: &Stand, nodes: &[usize]) -> Holders {
-    let membership = stand.leader().unwrap().membership().id;
-    Holders { nodes: stand.ids(nodes).into_iter().collect(), membership, counted: Instant::now() }
+    Holders { nodes: stand.ids(nodes).into_iter().collect(), start: stand.leader().unwrap().begin_count() }
 }
 
 #[tokio::test(start_paused = true)]
@@ -74,8 +73,42 @@ async fn holders_are_counted_again_after_a_voter_change() {
     let before = counted(&stand, &[1, 3]);
     stand.order_voters(&[0, 1, 2]).await;
     stand.until_voters(&[0, 1, 2]).await;
-    let holders = Holders { counted: Instant::now(), ..before };
-    assert!(stand.leader().unwrap().admit(&holders).await.unwrap().is_none());
+    assert!(before.start.is_recent());
+    assert!(stand.leader().unwrap().admit(&before).await.unwrap().is_none());
+}
+
+#[tokio::test(start_paused = true)]
+async fn holders_are_counted_again_in_a_later_leadership() {
+    let stand = Stand::start(4, NodeConfig::default()).await;
+    let before = counted(&stand, &[1, 2, 3]);
+
+    for next in [2, 1] {
+        stand.leader().unwrap().transfer(stand.id(next), soon()).await.unwrap();
+        stand.cluster.until("the other node leads", || stand.cluster.group(next).unwrap().leads()).await;
+    }
+
+    assert!(before.start.is_recent());
+    assert!(stand.leader().unwrap().admit(&before).await.unwrap().is_none());
+}
+
+/// A pause of the leader can outlast every pin.
+#[tokio::test(start_paused = true)]
+async fn no_orphan_is_deleted_while_an_admitted_write_has_not_been_proposed() {
+    let second = Duration::from_secs(1);
+    let config =
+        NodeConfig { gc_every: second, orphan_search_every: second, upload_max: second, ..NodeConfig::default() };
+    let mut stand = Stand::start(4, config).await;
+    stand.blob = stand.cluster.upload(stand.bucket.id, &stand.key, body()).await;
+    let leader = stand.leader().unwrap();
+    let holders = counted(&stand, &[1, 2, 3]);
+    let permit = leader.admit(&holders).await.unwrap().unwrap();
+
+    sleep(120 * second).await;
+    assert!((1..=3).all(|at| stand.has(at, SHARD)));
+
+    drop(permit);
+    stand.cluster.until("the orphan is gone", || (1..=3).all(|at| !stand.has(at, SHARD))).await;
+    assert!(leader.admit(&holders).await.unwrap().is_none());
 }
 
 #[tokio::test(start_paused = true)]

@@ -178,16 +178,3 @@ async fn a_file_that_is_being_deleted_does_not_settle_its_repair() {
     drop(deletion);
     stand.cluster.until("it has the blob again", || stand.has(2, SHARD)).await;
 }
-
-/// A pause can outlast a pin while the write that has counted the blob is about to be proposed.
-#[tokio::test(start_paused = true)]
-async fn a_pin_that_is_found_expired_holds_for_a_moment_longer() {
-    let stand = Stand::start(4, NodeConfig::default()).await;
-    let blobs = stand.cluster.host(2).blobs().clone();
-    assert!(blobs.pin(SHARD, stand.blob));
-
-    sleep(Duration::from_secs(30)).await;
-    assert_eq!(blobs.condemn(SHARD, &[stand.blob]).blobs(), []);
-    sleep(A_WHILE).await;
-    assert_eq!(blobs.condemn(SHARD, &[stand.blob]).blobs(), [stand.blob]);
-}

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::planted::PlantedBug;
 use serde::{Deserialize, Serialize};
@@ -171,9 +170,6 @@ impl OrphanSearch {
         }
         // A replica that is behind must not delete anything.
         group.confirm(now + CONFIRM_TIMEOUT).await.map_err(|error| error.to_string())?;
-        if !PlantedBug::OrphanEarly.is_planted() {
-            wait_for_proposed(custody, group).await.map_err(|error| error.to_string())?;
-        }
 
         let mut unknown = Vec::new();
         for blob in due {
@@ -183,7 +179,7 @@ impl OrphanSearch {
                 false => unknown.push(blob),
             }
         }
-        let proof = proof::unreferenced(custody, group, &unknown).await.map_err(|error| error.to_string())?;
+        let proof = proof::orphaned(custody, group, &unknown).await.map_err(|error| error.to_string())?;
         let blobs = proof.blobs().unwrap_or_default().to_vec();
         custody.blobs.delete(proof).await.map_err(|error| error.to_string())?;
         if !blobs.is_empty() {
@@ -194,17 +190,6 @@ impl OrphanSearch {
         }
         Ok((self.suspects.len() < before).then_some(blobs.len() as u64))
     }
-}
-
-/// Waits for the entries that the leader has proposed so far. On slow disks, a commit can outlast the pin of its blob.
-async fn wait_for_proposed(custody: &Custody, group: &RaftGroup) -> Result<(), CallError> {
-    let proposed = if group.leads() {
-        Some(group.status().last_log)
-    } else {
-        custody.member.leading_peer(group.id()).and_then(|leader| Some(leader.status(group.id())?.last_log))
-    };
-    let proposed = proposed.ok_or(CallError::NotLeader { leader: None })?;
-    group.wait_applied(proposed, Instant::now() + CONFIRM_TIMEOUT).await
 }
 
 async fn older_than_uploads(
