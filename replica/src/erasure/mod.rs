@@ -22,7 +22,7 @@ pub mod read;
 pub mod recode;
 mod reducible;
 pub mod refill;
-mod replace;
+pub(crate) mod replace;
 pub mod restore;
 pub mod seats;
 pub mod state;

@@ -94,6 +94,9 @@ pub fn finder(fault: PlantedBug) -> Finder {
         PlantedBug::ReducedUnchecked => {
             Finder::Test("node::tests::erasure::decay::a_late_voter_keeps_the_only_intact_copy")
         }
+        PlantedBug::EncodedStale => {
+            Finder::Test("node::tests::erasure::a_member_that_is_cut_off_does_not_decide_which_fragment_to_write")
+        }
         PlantedBug::NewcomersOnly => {
             Finder::Test("node::tests::barrier::a_voter_stays_while_the_others_that_stay_lack_a_blob")
         }
@@ -156,7 +159,6 @@ pub fn finder(fault: PlantedBug) -> Finder {
         PlantedBug::CodedOnMajority
         | PlantedBug::FragmentCounts
         | PlantedBug::OldWord
-        | PlantedBug::EncodedStale
         | PlantedBug::ClaimIgnored
         | PlantedBug::SeatDoubled
         | PlantedBug::FewerVoters

@@ -177,6 +177,23 @@ async fn blobs_are_coded_while_all_voters_live_and_become_copies_again() {
     coded.reads_all(1).await;
 }
 
+/// The others may have changed the code or the seats meanwhile.
+#[tokio::test(start_paused = true)]
+async fn a_member_that_is_cut_off_does_not_decide_which_fragment_to_write() {
+    let CodedStand { stand, .. } = CodedStand::coded(4).await;
+    let host = stand.cluster.host(3);
+    let group = host.group(SHARD).unwrap();
+    let look_up = async || {
+        let claim = host.blobs().claim(SHARD, stand.blob).unwrap();
+        let found = crate::erasure::replace::look_up(&host.handler.custody, &group, vec![claim]).await;
+        found.map(|(shares, _)| shares.len())
+    };
+    assert_eq!(look_up().await, Ok(1));
+
+    stand.isolate(3, true);
+    assert_eq!(look_up().await, Err(CallError::NotFresh));
+}
+
 #[tokio::test(start_paused = true)]
 async fn an_upload_is_stored_as_fragments_unless_a_voter_falls_silent() {
     let mut coded = CodedStand::coded(4).await;
