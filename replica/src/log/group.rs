@@ -139,11 +139,15 @@ impl GroupLog {
     }
 
     /// Reads the existing entries of `from..to`, in order and without gaps, up to `max_bytes` of payload but at least
-    /// one. Blocks on file I/O unless [`is_cached`](Self::is_cached), and fails if a segment is corrupt.
+    /// one. Blocks on file I/O unless [`is_cached`](Self::is_cached), and fails if a segment is corrupt or the
+    /// group has been removed.
     pub fn read(&self, from: u64, to: u64, max_bytes: Option<usize>) -> io::Result<Vec<LogEntry>> {
         loop {
             let (planned, seen) = {
                 let memory = self.group.memory.lock();
+                if memory.forgotten {
+                    return Err(removed());
+                }
                 (memory.plan(from, to, max_bytes.unwrap_or(usize::MAX)), (memory.range().0, memory.truncations()))
             };
             let fetched = read::fetch(planned, &self.owner.shared, ReadSource::OpenFile);
@@ -197,7 +201,7 @@ impl GroupLog {
         let op = Op { group: self.group.clone(), what, done };
         if memory.forgotten {
             drop(memory);
-            return op.complete(Err(io::Error::new(io::ErrorKind::NotFound, "the group was removed from this log")));
+            return op.complete(Err(removed()));
         }
         self.owner.shared.queue.push(op, memory);
     }
@@ -212,6 +216,10 @@ impl GroupLog {
         }
         wait(result).await
     }
+}
+
+fn removed() -> io::Error {
+    io::Error::new(io::ErrorKind::NotFound, "the group was removed from this log")
 }
 
 /// A summary of the entries that were read from disk.

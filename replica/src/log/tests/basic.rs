@@ -124,6 +124,21 @@ async fn a_forgotten_group_stays_away() {
     log.close().await;
 }
 
+/// A read can wait for a hung disk until its group has left the node.
+#[tokio::test]
+async fn a_read_of_a_forgotten_group_fails() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = open(&dir, LogOptions::default()).await;
+    append(&log.group(GroupId(1)), vec![entry(1, 1, b"goes")]).await;
+    log.close().await;
+    let log = open(&dir, LogOptions::default()).await;
+    let group = log.group(GroupId(1));
+    assert!(!group.is_cached(1));
+
+    log.forget_group(GroupId(1)).await.unwrap();
+    assert_eq!(group.read(1, 2, None).unwrap_err().kind(), std::io::ErrorKind::NotFound);
+}
+
 #[tokio::test]
 async fn entries_must_follow() {
     let dir = tempfile::tempdir().unwrap();
