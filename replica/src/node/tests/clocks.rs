@@ -177,3 +177,19 @@ async fn two_of_five_machines_neither_start_nor_end_a_lock() {
         assert_eq!(matches!(written, Ok(WriteOutcome::Stored { .. })), skew_ms >= 0, "{written:?}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_orphan_that_is_dated_in_the_future_is_deleted() {
+    let second = Duration::from_secs(1);
+    let config =
+        NodeConfig { gc_every: second, orphan_search_every: second, upload_max: second, ..NodeConfig::default() };
+    let mut stand = custody::Stand::start(4, config).await;
+    let ahead = SkewedClock(clock(), Arc::new(YEAR_MS.into()));
+    drop(stand.cluster.disks[2].clone().with_clock(Arc::new(ahead)));
+
+    stand.blob = stand.cluster.upload(stand.bucket.id, &stand.key, custody::body()).await;
+    stand.cluster.until("the node has the file", || stand.has(2, custody::SHARD)).await;
+    // The upload has pinned it.
+    sleep(20 * second).await;
+    stand.cluster.until("the orphan is gone", || !stand.has(2, custody::SHARD)).await;
+}

@@ -200,6 +200,7 @@ async fn older_than_uploads(
 ) -> Result<Vec<BlobId>, String> {
     let now_ms = settings.clock.unix_millis();
     let files = custody.blobs.stored_times(group, blobs).await.map_err(|error| error.to_string())?;
-    let is_old = |stored_ms: u64| Duration::from_millis(now_ms.saturating_sub(stored_ms)) > settings.upload_max;
+    // A file from a time when the clock was far ahead would otherwise stay until that date.
+    let is_old = |stored_ms: u64| Duration::from_millis(now_ms.abs_diff(stored_ms)) > settings.upload_max;
     Ok(files.into_iter().filter(|(_, stored_ms)| is_old(*stored_ms)).map(|(blob, _)| blob).collect())
 }
