@@ -10,6 +10,7 @@ use holdfast_replica::file::{
 use holdfast_wire::id::{BlobId, GroupId};
 use parking_lot::Mutex;
 
+use super::coding::file::SimBlobFile;
 use super::plan::{Plan, Setting};
 
 /// A blob file at the moment at which it got its name.
@@ -137,8 +138,7 @@ struct Attached {
 
 impl Attached {
     fn blob_file(&self, path: &Path, replaces: bool) -> Option<NamedFile> {
-        let mut names = path.strip_prefix("/data/blobs").ok()?.iter().filter_map(|name| name.to_str());
-        let (group, blob) = (GroupId(names.next()?.parse().ok()?), names.nth(1)?.parse().ok()?);
+        let (group, blob) = SimBlobFile::named_by(path)?;
         Some(NamedFile { group, blob, bytes: self.disk.bytes_of(path)?, synced: self.disk.is_synced(path), replaces })
     }
 }

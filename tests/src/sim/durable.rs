@@ -5,7 +5,7 @@
 //! - *log matching*: two logs that have an entry from the same leader at the same index are identical up to it;
 //! - *what is durable stays*: a committed entry that was on a disk is still there at every later check.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -23,8 +23,6 @@ use super::host::paused_runtime;
 pub struct Durable {
     /// The highest committed index that was seen on each machine's disk.
     held: BTreeMap<(GroupId, usize), u64>,
-    /// Logs that were found purged in any check.
-    pub purged: BTreeSet<(GroupId, usize)>,
     /// Where the logs on lost disks end.
     lost: BTreeMap<NodeId, BTreeMap<GroupId, u64>>,
 }
@@ -55,9 +53,6 @@ impl Durable {
             let Some(found) = log_of(&machine.disk) else { continue };
             for log in found.map_err(|error| format!("failed to read the durable state of {}: {error}", name(at)))? {
                 lasts.insert((log.group, at), log.last);
-                if log.entries.first().is_none_or(|(first, _)| first.index > 1) && log.last > 0 {
-                    self.purged.insert((log.group, at));
-                }
                 logs.entry(log.group).or_default().push((at, log));
             }
         }

@@ -28,9 +28,6 @@ use super::objects;
 use super::plan::{Kind, Plan, Setting};
 use crate::rng::Rng;
 
-/// The largest inline body of a gateway that replicates, in bytes.
-pub const SMALL_INLINE_MAX: u64 = 2048;
-
 #[derive(Clone)]
 pub struct GatewayPlan {
     pub name: String,

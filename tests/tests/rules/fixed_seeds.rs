@@ -125,7 +125,7 @@ fn a_backup_of_encrypted_and_locked_objects_is_restored_after_days_have_passed()
 #[ignore = "long: `make suite NAME=long-surge` runs it"]
 fn shards_split_at_once_beside_faults_a_drain_coding_a_feed_and_a_backup() {
     let events = ["splits are under way at once", "its disk is destroyed", "the feed (Ample) had ", "backup: "];
-    reaches("surge", "seed=1 safety=4", &events, &["faults", "blobs coded"]);
+    reaches("surge", "seed=1 safety=4", &events, &["faults", "fragments written"]);
 }
 
 #[test]

@@ -1,17 +1,18 @@
 //! The machines of the replica nodes: their processes, power and volumes.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use holdfast_replica::file::{DiskSpeed, Files, PowerCut, SimulatedFiles};
 use holdfast_replica::index::engine::{Durability, Engine, EngineView, KeySpace, MemoryEngine, Mutation};
 use holdfast_replica::node::{Node, NodeConfig, RestoreConfig};
-use holdfast_wire::id::NodeId;
+use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use holdfast_wire::seam::Clock;
 use parking_lot::Mutex;
 
 use super::{BLOBS, Cluster, HostClock, name, names, peer};
 use crate::rng::Rng;
+use crate::sim::coding::file::SimBlobFile;
 use crate::sim::disk::Device;
 use crate::sim::faults::segments;
 use crate::sim::host::Host;
@@ -360,17 +361,13 @@ impl Cluster {
         (0..self.machines.len()).filter(|at| self.machines[*at].run_state == RunState::Enabled)
     }
 
-    /// The finished blobs on a replica's disk.
-    pub fn blob_files(&self, at: usize) -> Vec<PathBuf> {
-        let (disk, root) = (&self.machines[at].disk, Path::new(BLOBS));
-        let list = |dir: &Path| disk.read_dir(dir).unwrap_or_default();
-        let mut found = Vec::new();
-        for group in list(root).into_iter().filter(|entry| entry.is_dir && entry.name != "staging") {
-            for prefix in list(&root.join(&group.name)) {
-                let dir = root.join(&group.name).join(&prefix.name);
-                found.extend(list(&dir).into_iter().map(|entry| dir.join(entry.name)));
-            }
-        }
-        found
+    /// The finished blobs on a replica's disk, each with the shard whose directory has it.
+    pub fn blob_files(&self, at: usize) -> Vec<(GroupId, BlobId)> {
+        let list = |dir: PathBuf| {
+            let entries = self.machines[at].disk.read_dir(&dir).unwrap_or_default();
+            entries.into_iter().map(move |entry| dir.join(entry.name))
+        };
+        let paths = list(BLOBS.into()).flat_map(list).flat_map(list);
+        paths.filter_map(|path| SimBlobFile::named_by(&path)).collect()
     }
 }

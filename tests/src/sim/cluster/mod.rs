@@ -120,7 +120,7 @@ fn node_template(plan: &Plan) -> NodeConfig {
         repair: RepairLimits { window: plan[Setting::RepairWindow] as _, spot_check: plan[Setting::SpotCheck] },
         scrub_every: Duration::from_secs(plan[Setting::ScrubSeconds]),
         split_rows: plan[Setting::SplitRows],
-        changes_max: FeedLimit::of(plan).changes_max(),
+        changes_max: Some(FeedLimit::of(plan).changes_max()),
         erasure_delay: ERASURE_DELAY,
         replace_after: Duration::from_secs(if replaces { 2 } else { plan[Setting::ReplaceSeconds] }),
         disk_hung_after: hung_after.unwrap_or(defaults.disk_hung_after),

@@ -123,9 +123,4 @@ impl UploadedBlobs {
         let upload = self.blobs.get(&blob).and_then(|upload| upload.bytes.as_ref());
         upload.is_some() && rebuild(fragments).as_ref() == upload
     }
-
-    /// The number of blobs of which a fragment was written.
-    pub fn coded(&self) -> u64 {
-        self.blobs.keys().filter(|blob| self.is_coded(**blob)).count() as u64
-    }
 }

@@ -1,6 +1,6 @@
 //! Finds and reads the blob files on simulated disks. A file with injected bit rot counts with its former bytes.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use holdfast_replica::blob::BlobForm;
@@ -72,6 +72,12 @@ impl SimBlobFile {
     pub fn path(under: GroupId, blob: BlobId) -> PathBuf {
         let name = blob.to_string();
         PathBuf::from(format!("{BLOBS}/{under}/{}/{name}", &name[..2]))
+    }
+
+    /// The inverse of [`path`](Self::path).
+    pub fn named_by(path: &Path) -> Option<(GroupId, BlobId)> {
+        let mut names = path.strip_prefix(BLOBS).ok()?.iter().filter_map(|name| name.to_str());
+        Some((GroupId(names.next()?.parse().ok()?), names.nth(1)?.parse().ok()?))
     }
 
     /// Every path at which a node may have a blob of `group`.

@@ -56,7 +56,8 @@ impl Strike<'_, '_> {
     pub(super) fn leap(&mut self) -> Option<Fault> {
         let cluster = &mut *self.site.cluster;
         let restarts = self.rng.percent(50);
-        let minutes = *self.rng.pick(if restarts { &[11, 4 * 60, 25 * 60, 8 * 24 * 60] } else { &[2, 11, 11, 35] });
+        let minutes =
+            *self.rng.pick(if restarts { &[11, 4 * 60, 25 * 60, 8 * 24 * 60] } else { &[2, 11, 35, 25 * 60] });
         let ms = minutes * MINUTE_MS as u64;
         // A feed may drop changes after an hour.
         if cluster.plan.has(Kind::Feed) && cluster.leapt_ms + ms > HOUR_MS as u64 / 2 {

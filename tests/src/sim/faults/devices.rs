@@ -5,20 +5,19 @@ use std::time::Duration;
 use holdfast_replica::file::{DiskHang, DiskSpeed, IoFault};
 
 use super::{Fault, Strike};
-use crate::sim::cluster::name;
+use crate::sim::cluster::{Cluster, name};
 use crate::sim::plan::Kind;
 
 /// A node checks its blob store every two seconds, exits if a sync has failed, and is then restarted.
 const NOTICED_MS: u64 = 3000;
 
-impl Strike<'_, '_> {
-    /// Lets the process of a machine fail during a fault of `ms` milliseconds, and until it must have noticed that.
-    pub(super) fn excuse(&mut self, at: usize, ms: u64) {
-        let until_ms = self.site.cluster.now_ms() + ms + NOTICED_MS;
-        let machine = &mut self.site.cluster.machines[at];
-        machine.excused_until_ms = machine.excused_until_ms.max(until_ms);
-    }
+/// Lets the process of a machine fail during a fault of `ms` milliseconds, and until it must have noticed that.
+pub(super) fn excuse(cluster: &mut Cluster, at: usize, ms: u64) {
+    let until_ms = cluster.now_ms() + ms + NOTICED_MS;
+    cluster.machines[at].excused_until_ms = until_ms.max(cluster.machines[at].excused_until_ms);
+}
 
+impl Strike<'_, '_> {
     pub(super) fn fill_disks(&mut self) -> Option<Fault> {
         let room = self.rng.below(3 << 20);
         let ms = self.outage_ms * 3 / 2;
@@ -39,7 +38,7 @@ impl Strike<'_, '_> {
             let disk = self.site.cluster.machines[at].disk.clone();
             if kind == Kind::SyncError {
                 disk.fail_after(IoFault::Sync, self.rng.below(20));
-                self.excuse(at, self.outage_ms);
+                excuse(self.site.cluster, at, self.outage_ms);
             } else {
                 disk.fail_after(IoFault::Descriptors, 0);
             }

@@ -6,7 +6,7 @@ use holdfast_wire::heartbeat::RaftRole;
 use holdfast_wire::request::Request;
 use holdfast_wire::service::Body;
 
-use super::{Fault, Strike, leaders, running, segments};
+use super::{Fault, Strike, devices, leaders, running, segments};
 use crate::rng::Rng;
 use crate::sim::cluster::{Cluster, name, names};
 
@@ -116,7 +116,7 @@ impl Strike<'_, '_> {
         let disk = self.site.cluster.machines[self.at].disk.clone();
         let operations = self.rng.below(30);
         disk.crash_after(operations);
-        self.excuse(self.at, AIM_MS);
+        devices::excuse(self.site.cluster, self.at, AIM_MS);
         let aim = Fault::new(format!("{} has {operations} file operations left", name(self.at)), AIM_MS);
         self.ambush(aim.or_until(move |_| disk.has_crashed()), vec![self.at])
     }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use clap::ValueEnum;
 use holdfast_replica::file::{self, Files, SimulatedFiles};
 
-use super::{Fault, Strike, running};
+use super::{Fault, Strike, devices, running};
 use crate::rng::Rng;
 use crate::sim::cluster::{BLOBS, Cluster, ClusterAccess, Volume, name};
 
@@ -155,7 +155,7 @@ impl Strike<'_, '_> {
         for &at in &machines {
             let disk = &self.site.cluster.machines[at].disk;
             segments(disk).iter().for_each(|path| disk.remove_file(path).expect("it was just listed"));
-            self.excuse(at, SAVED_MS);
+            devices::excuse(self.site.cluster, at, SAVED_MS);
         }
 
         let event = format!("the open log segments of {} nodes from {} on are removed", machines.len(), name(self.at));
@@ -187,7 +187,7 @@ impl Strike<'_, '_> {
         let mishap = *self.rng.pick(DiskMishap::value_variants());
         let exclusive_ms = WRITING_MS + ROLLBACK_MS + if mishap == DiskMishap::BothRolledBack { WRONG_MS } else { 100 };
         self.exclude_others(exclusive_ms)?;
-        self.excuse(at, exclusive_ms + ROLLBACK_MS);
+        self.site.cluster.machines[at].excused_until_ms = self.site.cluster.now_ms() + exclusive_ms + WRONG_MS;
         self.site.cluster.roster.reserve(at, true);
 
         let snapshot = self.site.cluster.machines[at].copy_volume();
@@ -210,16 +210,17 @@ impl Strike<'_, '_> {
 /// The operator puts the `right` disks back, or gives up and mounts an empty one.
 fn mend_disks(cluster: &mut Cluster, at: usize, mishap: DiskMishap, right: Volume, rng: &mut Rng) -> Option<Fault> {
     cluster.roster.reserve(at, false);
-    if mishap == DiskMishap::BlobsLost {
-        return None;
-    }
-    cluster.take_down(at, 0);
-
-    if mishap != DiskMishap::BothRolledBack && rng.percent(40) {
+    if mishap == DiskMishap::BlobsLost || mishap != DiskMishap::BothRolledBack && rng.percent(40) {
         // The node then discards what its data directory has.
-        cluster.machines[at].disk.mount_empty(Path::new(BLOBS));
-        return Some(Fault::new(format!("{} gets an empty blob disk", name(at)), 0));
+        devices::excuse(cluster, at, 0);
+        if mishap != DiskMishap::BlobsLost {
+            cluster.take_down(at, 0);
+            cluster.machines[at].disk.mount_empty(Path::new(BLOBS));
+        }
+        return Some(Fault::new(format!("{} goes on with an empty blob disk", name(at)), 0));
     }
+
+    cluster.take_down(at, 0);
     cluster.unpaired.remove(&at);
     cluster.mount(at, right);
     Some(Fault::new(format!("{} gets its own disks back", name(at)), 0))

@@ -70,12 +70,12 @@ impl FeedLimit {
         limits.into_iter().find(|(kind, _)| plan.has(*kind)).map_or(Self::Ample, |(_, limit)| limit)
     }
 
-    /// The nodes' `changes-max`. The small ones hold a few seconds of changes.
-    pub fn changes_max(self) -> Option<u64> {
+    /// The nodes' `changes-max`. The small ones hold a few seconds of changes. Its default would shrink with a full disk.
+    pub fn changes_max(self) -> u64 {
         match self {
-            Self::Ample => None,
-            Self::Overflows => Some(32 << 10),
-            Self::Strict => Some(96 << 10),
+            Self::Ample => 1 << 30,
+            Self::Overflows => 32 << 10,
+            Self::Strict => 96 << 10,
         }
     }
 }

@@ -82,7 +82,6 @@ impl Writer<'_> {
                 // The failed request may still take effect, and would then undo later generations.
                 call(&mut self.raw, change).await;
             }
-            self.feed.handle.journal.count("changes of rules", 1);
             self.send(&format!("added-{generation}/key"), true, Operation::Put).await;
             self.send(&format!("removed-{generation}/key"), false, Operation::Put).await;
             if !confirmed {

@@ -56,6 +56,7 @@ pub fn body_of(plan: &Plan, number: u64) -> Bytes {
         2..4 if plan.has(Kind::Erasure) => BLOCK + 5000,
         2..5 => 65_537,
         5..7 => 2049,
+        7..11 if plan.has(Kind::Lifecycle) => BRIEF_BYTES / 2,
         class => 30 * class as usize,
     };
     body::make(number, len)

@@ -62,11 +62,9 @@ pub async fn run(handle: Handle, archive: Archive, backups: Arc<Mutex<Backups>>)
 
     let has_damage = context.with_cluster(|site| !site.cluster.decayed.is_empty()).await;
     if plan.has(Kind::Restore) || has_damage && plan.has(Kind::Backup) {
-        context.await_rest().await;
+        let is_busy = |site: &ClusterAccess<'_>| !site.cluster.is_ready() || site.cluster.split_step().is_some();
+        context.await_cluster("rest", move |site| is_busy(site).then(|| "a node or a split is busy".to_owned())).await;
         context.back_up().await.map_err(|error| format!("commands hold: without faults, a backup fails: {error}"))?;
-    }
-    if has_damage {
-        context.scrub().await;
     }
     Ok(())
 }

@@ -1,5 +1,4 @@
-//! Jobs that split shards, make backups, switch erasure coding and scrub. Any may be refused or fail under faults, as
-//! long as it says so.
+//! Jobs that split shards, make backups and switch erasure coding. Any may fail under faults, as long as it says so.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -9,15 +8,13 @@ use futures::future::join_all;
 use holdfast::{backup_simulation, plan};
 use holdfast_replica::file::SimulatedFiles;
 use holdfast_replica::node::RestoreConfig;
-use holdfast_replica::protocol::SCRUB;
 use holdfast_wire::id::GroupId;
-use holdfast_wire::scrub::{ScrubCommand, ScrubState};
 use holdfast_wire::split::SplitRequest;
 use tokio::time::sleep;
 
 use super::JobContext;
 use crate::rng::Rng;
-use crate::sim::cluster::{ClusterAccess, name};
+use crate::sim::cluster::ClusterAccess;
 use crate::sim::handle::text;
 use crate::sim::plan::{Kind, Setting};
 
@@ -25,7 +22,6 @@ use crate::sim::plan::{Kind, Setting};
 const SURGE_SPLITS: usize = 3;
 /// Each backup costs the CPU time of a restore.
 const BACKUPS_MAX: u64 = 2;
-const SCRUB_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A backup that has reported success.
 pub struct Backup {
@@ -107,12 +103,6 @@ impl JobContext {
         Ok(())
     }
 
-    /// Waits until all nodes are ready, and no split is under way.
-    pub(super) async fn await_rest(&self) {
-        let is_busy = |site: &ClusterAccess<'_>| !site.cluster.is_ready() || site.cluster.split_step().is_some();
-        self.await_cluster("rest", move |site| is_busy(site).then(|| "a node or a split is busy".to_owned())).await;
-    }
-
     /// `holdfast cluster erasure off`, and later `on`, which is refused if the cluster has shrunk in between.
     pub(super) async fn toggle_erasure(&self, mut rng: Rng) -> Result<(), String> {
         if self.handle.plan.has(Kind::Erasure) {
@@ -121,29 +111,6 @@ impl JobContext {
             let _ = self.switch(true).await;
         }
         Ok(())
-    }
-
-    /// `holdfast scrub start --wait`, which must repair the damage that nothing else has met.
-    pub(super) async fn scrub(&self) {
-        self.await_rest().await;
-        self.await_cluster("catching up", lagging_voter).await;
-        let nodes = self.with_cluster(|site| site.staying()).await;
-        join_all(nodes.into_iter().map(|(_, node)| async move {
-            let subject = &format!("scrub of node {node}");
-            // A scrub that is running may have passed a file before its damage.
-            for mut command in [ScrubCommand::Status, ScrubCommand::Start] {
-                loop {
-                    match self.admin.call(node, SCRUB, &command, SCRUB_TIMEOUT).await {
-                        Ok(ScrubState { running: None, .. }) => break,
-                        Ok(_) => command = ScrubCommand::Status,
-                        Err(_) => {}
-                    }
-                    self.wait(subject, "it has not finished").await;
-                }
-            }
-            self.conclude(subject, "finished");
-        }))
-        .await;
     }
 }
 
@@ -163,19 +130,4 @@ fn shards_to_split(site: &ClusterAccess<'_>, position: usize) -> Vec<GroupId> {
     }
     shards.truncate(if plan.has(Kind::Surge) { SURGE_SPLITS } else { 1 });
     shards
-}
-
-/// A scrub reads only the blobs that its node's index has.
-fn lagging_voter(site: &ClusterAccess<'_>) -> Option<String> {
-    for (at, id) in site.staying() {
-        let node = site.cluster.machines[at].node.lock();
-        for (group, shard) in site.custody.groups.iter().filter(|(_, shard)| shard.is_voter(id)) {
-            let known = node.as_ref().and_then(|node| node.named_blobs(*group).ok()).unwrap_or_default();
-            let mut damaged = shard.blobs.keys().filter(|blob| site.cluster.decayed.contains(blob));
-            if damaged.any(|blob| known.iter().all(|(other, _)| other != blob)) {
-                return Some(format!("{} lags in group {group}", name(at)));
-            }
-        }
-    }
-    None
 }

@@ -16,6 +16,7 @@ use super::nodes::DecommissionMethod;
 use crate::rng::Rng;
 use crate::sim::cluster::name;
 use crate::sim::homes::{KNOWN_AFTER_MS, worst_loss};
+use crate::sim::retry::persist;
 
 /// The time for a change of the layout to reach the operator.
 const HEARD_AFTER: Duration = Duration::from_millis(500);
@@ -86,10 +87,8 @@ impl JobContext {
 
     /// `holdfast cluster rebalance pause` or `resume`.
     async fn pause(&self, paused: bool) {
-        while let Err(error) = plan::balance(&self.admin, Some(paused)).await {
-            self.wait("rebalancing", error).await;
-        }
-        self.conclude("rebalancing", if paused { "paused" } else { "resumed" });
+        persist(|| plan::balance(&self.admin, Some(paused))).await;
+        self.note(format!("rebalancing is paused: {paused}"));
     }
 
     fn layout(&self) -> Layout {

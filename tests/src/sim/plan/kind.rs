@@ -111,6 +111,8 @@ pub enum Kind {
     Surge,
     /// Nodes are removed with `--lose-data`, although none has the only file of a blob.
     LoseData,
+    /// At the end, the nodes are left alone until they have replaced vanished files and deleted all garbage.
+    Idle,
     /// A last backup is restored onto several nodes under faults.
     Restore,
     FeedOverflow,
@@ -205,18 +207,12 @@ pub enum Setting {
     SpotCheck,
 }
 
-fn write_name(value: &impl ValueEnum, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-    f.write_str(value.to_possible_value().expect("no variant is skipped").get_name())
+pub(super) fn word(value: impl ValueEnum) -> String {
+    value.to_possible_value().expect("no variant is skipped").get_name().to_owned()
 }
 
 impl fmt::Display for Kind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write_name(self, f)
-    }
-}
-
-impl fmt::Display for Setting {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write_name(self, f)
+        f.write_str(&word(*self))
     }
 }

@@ -154,7 +154,7 @@ impl Plan {
 
         let defaults = Self::default();
         let settings = self.changed_settings().filter(|(setting, _)| *setting != Setting::Safety);
-        changes.extend(settings.map(|(setting, _)| format!("{setting}={}", defaults[setting])));
+        changes.extend(settings.map(|(setting, _)| format!("{}={}", kind::word(setting), defaults[setting])));
         changes.push(format!("safety={}", self[Setting::Safety].div_ceil(2)));
         changes
     }
@@ -188,7 +188,7 @@ impl Index<Setting> for Plan {
 impl fmt::Display for Plan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "seed={}", self.seed)?;
-        self.changed_settings().try_for_each(|(setting, value)| write!(f, " {setting}={value}"))?;
+        self.changed_settings().try_for_each(|(setting, value)| write!(f, " {}={value}", kind::word(setting)))?;
         self.kinds.iter().try_for_each(|kind| write!(f, " {kind}"))
     }
 }

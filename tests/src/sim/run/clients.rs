@@ -106,7 +106,7 @@ impl Simulation {
             self.cluster.net.set_distance(SOURCE, 0);
             self.journal.note(format!("the cache tier had {} hits", tier.hits()));
         }
-        let wanted = OPERATIONS_MIN.max(workload.operations() + 2 * self.cluster.plan[Setting::Clients]);
+        let wanted = OPERATIONS_MIN.max(workload.operations() + 10 + self.cluster.plan[Setting::Clients]);
         self.until("operations resume", WHOLE_WITHIN, |_| workload.operations() >= wanted)?;
 
         self.journal.advance(Stage::Finishing);

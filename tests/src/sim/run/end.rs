@@ -2,22 +2,76 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
+use futures::future::join_all;
+use holdfast::cluster::Cluster as Admin;
+use holdfast_replica::protocol::SCRUB;
 use holdfast_replica::verify::{ReplicaDigest, verify};
-use holdfast_wire::id::GroupId;
+use holdfast_wire::id::{GroupId, NodeId};
+use holdfast_wire::scrub::ScrubCommand;
 
-use super::{Simulation, WHOLE_WITHIN};
+use super::{MOVED_WITHIN, Simulation, WHOLE_WITHIN};
 use crate::check::CheckResult;
 use crate::check::replicas::{self, Replica};
 use crate::sim::cluster::{Cluster, name};
 use crate::sim::coding::file::SimBlobFile;
+use crate::sim::handle::Handle;
 use crate::sim::host::paused_runtime;
 use crate::sim::plan::{Kind, Setting};
+use crate::sim::retry::{RETRY_DELAY, persist};
 
-/// How often all files are compared with the seats and codes, in milliseconds.
-const MISFIT_INTERVAL: u64 = 20;
+/// A node looks up 16 blobs every ten seconds, and every third of these runs moves its cursor through a shard.
+const PATROL_MS_PER_BLOB: u64 = 3 * 10_000 / 16;
+/// A clock may have been a day ahead. Then the trash expires, a search finds the orphan, and its observation ends.
+const GARBAGE_DAYS: u64 = 5;
 
 impl Simulation {
+    /// Checks what [`Kind::Idle`] demands. A scrub must then repair the damage that nothing else has met.
+    pub fn mend(&mut self) -> Result<(), String> {
+        if self.cluster.plan.has(Kind::Idle) {
+            let patrol_ms = (self.custody.blobs().count() * self.custody.groups.len()) as u64 * PATROL_MS_PER_BLOB;
+            let patrols = self.cluster.plan[Setting::SpotCheck] > 0;
+            self.until_none("vanished files are replaced", WHOLE_WITHIN + patrol_ms, |run| {
+                run.custody.misfit(&run.cluster, |blob| patrols && run.cluster.decayed.contains(&blob))
+            })?;
+            self.until_none("the links of splits are deleted", MOVED_WITHIN, |run| run.garbage(false))?;
+            for _ in 0..GARBAGE_DAYS {
+                self.cluster.leap(25 * 3_600_000, false);
+                self.run_for(3000, |_| false)?;
+            }
+            self.until_none("all garbage is deleted", WHOLE_WITHIN, |run| run.garbage(true))?;
+        }
+        if self.cluster.decayed.is_empty() {
+            return Ok(());
+        }
+
+        let connect = Handle::connect(&self.cluster);
+        let nodes = self.access().0.staying();
+        self.on_clients("every node is scrubbed", async move {
+            let handle = connect.await;
+            join_all(nodes.into_iter().map(|(_, node)| scrub(&handle.admin.cluster, node))).await;
+            Ok(())
+        })
+    }
+
+    /// Waits until `find` describes no obstacle. It is costly, so most ticks skip it.
+    fn until_none(&mut self, what: &str, within: u64, find: impl Fn(&Self) -> Option<String>) -> Result<(), String> {
+        let is_clear = |run: &Self| run.cluster.now_ms().is_multiple_of(100) && find(run).is_none();
+        self.until(what, within, is_clear).map_err(|late| format!("{late}; {}", find(self).unwrap_or_default()))
+    }
+
+    /// Describes a file that its shard does not reference. `has_expired` counts those that no shard does.
+    fn garbage(&self, has_expired: bool) -> Option<String> {
+        self.cluster.enabled_machines().find_map(|at| {
+            let (group, blob) = self.cluster.blob_files(at).into_iter().find(|(group, blob)| {
+                let owner = self.custody.groups.iter().find(|(_, shard)| shard.blobs.contains_key(blob));
+                owner.map_or(has_expired, |(owner, _)| owner != group)
+            })?;
+            Some(format!("{} keeps blob {blob} under group {group}", name(at)))
+        })
+    }
+
     /// The ranges of the shards tile the hash space.
     fn one_owner(&self) -> Result<(), String> {
         let mut ranges: Vec<_> = self.cluster.shards().into_values().map(|(range, _)| range).collect();
@@ -77,11 +131,10 @@ impl Simulation {
                     status.missing_blobs == 0 && same.all(|other| other.applied == status.applied)
                 })
         };
-        let settled = self.until("all replicas have applied everything and hold every blob", WHOLE_WITHIN, |run| {
-            let due = !run.cluster.erasure || run.cluster.now_ms().is_multiple_of(MISFIT_INTERVAL);
-            due && whole(&run.cluster) && run.misfit().is_none()
-        });
-        settled.map_err(|late| [Some(late), self.misfit()].into_iter().flatten().collect::<Vec<_>>().join("; "))?;
+        self.until_none("all replicas have applied everything and hold every blob", WHOLE_WITHIN, |run| {
+            let misfit = || run.custody.misfit(&run.cluster, |_| run.cluster.erasure);
+            if whole(&run.cluster) { misfit() } else { Some("a replica lags".to_owned()) }
+        })?;
         self.custody.decode_all(&self.cluster)?;
         let held = self.cluster.enabled_machines().map(|at| {
             let node = self.cluster.machines[at].node.lock();
@@ -100,8 +153,14 @@ impl Simulation {
         self.took_every_path()?;
         self.one_owner()
     }
+}
 
-    fn misfit(&self) -> Option<String> {
-        self.cluster.erasure.then(|| self.custody.misfit(&self.cluster, |_| true))?
+/// `holdfast scrub start --wait`. A scrub that is running may have passed a file before its damage.
+async fn scrub(admin: &Admin, node: NodeId) {
+    for mut command in [ScrubCommand::Status, ScrubCommand::Start] {
+        while persist(|| admin.call(node, SCRUB, &command, Duration::from_secs(3))).await.running.is_some() {
+            command = ScrubCommand::Status;
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
     }
 }

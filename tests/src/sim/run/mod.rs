@@ -311,8 +311,9 @@ impl Simulation {
         self.await_end(SCRIPT, FINISHED_WITHIN)?;
         self.recover()?;
 
-        if let Some(workload) = workload {
-            self.finish_clients(workload)?;
+        workload.map(|workload| self.finish_clients(workload)).transpose()?;
+        self.mend()?;
+        if plan[Setting::Clients] > 0 {
             self.survive_as_claimed(&handle)?;
         }
         Partner::finish(self, &handle)?;
@@ -339,16 +340,11 @@ impl Simulation {
 
     /// Completes the figures with the counters of the cluster and the checkers.
     fn add_up(&self) {
-        let Custody { groups, uploads, history, .. } = &self.custody;
+        let Custody { uploads, history, .. } = &self.custody;
         self.journal.count(SIMULATED_MS, self.cluster.now_ms());
-        self.journal.count("logs purged", self.checkers.durable.purged.len() as u64);
-        self.journal.count("shards", groups.len().saturating_sub(1) as u64);
         if self.cluster.erasure {
-            self.journal.count("blobs coded", uploads.coded());
             self.journal.count("fragments written", uploads.fragments);
-            self.journal.count("stored as fragments in the PUT", history.paths.in_put);
-            self.journal.count("fallbacks", history.paths.fallbacks);
-            self.journal.count("coded in the background", history.paths.background);
+            self.journal.note(format!("{:?}", history.paths));
         }
     }
 }

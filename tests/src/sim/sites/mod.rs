@@ -95,7 +95,9 @@ impl Partner {
         }
 
         let Some(Self { mut west, .. }) = east.partner.take().map(|partner| *partner) else { return Ok(()) };
-        let checked = west.recover().and_then(|()| west.agreement()).and_then(|()| west.sound());
+        let checked = [Simulation::recover, Simulation::mend, Simulation::agreement, Simulation::sound]
+            .iter()
+            .try_for_each(|check| check(&mut west));
         east.journal.absorb(&west.journal, "West");
         checked.map_err(|violation| format!("{violation} (West)"))
     }
@@ -103,7 +105,9 @@ impl Partner {
     /// Runs one tick of the second site and of the clients' host.
     pub fn step(&mut self, east: &Simulation) -> Result<(), String> {
         if let leap_ms @ 1.. = east.cluster.leapt_ms - self.west.cluster.leapt_ms {
-            self.west.cluster.leap(leap_ms, true);
+            // A rollback goes unnoticed if all peers restart at that moment.
+            let restarts = !self.west.access().0.needs_calm();
+            self.west.cluster.leap(leap_ms, restarts);
             self.clients.suspend(Duration::from_millis(leap_ms));
         }
         self.west.journal.advance(east.journal.stage());

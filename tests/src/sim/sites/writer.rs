@@ -14,9 +14,8 @@ use crate::client::raw::{Call, NoReply, Raw, Reply};
 use crate::client::xml;
 use crate::rng::Rng;
 use crate::sim::coding::BLOCK;
-use crate::sim::gateway::SMALL_INLINE_MAX;
 use crate::sim::journal::OPERATIONS;
-use crate::sim::plan::Kind;
+use crate::sim::plan::{Kind, Setting};
 use crate::sim::retry::SimOutcome;
 
 /// A writer's key whose every new version replaces the previous one, so that it is never empty.
@@ -54,7 +53,7 @@ impl SitesWriter {
         let clients = SimSide::BOTH.map(|side| context.client(side, number));
         let rng = context.rng(&format!("writer {number}"));
         let erasure = SimSide::BOTH.into_iter().any(|side| context.site(side).plan.has(Kind::Erasure));
-        let large = if erasure { 2 * BLOCK as u64 } else { SMALL_INLINE_MAX };
+        let large = if erasure { 2 * BLOCK as u64 } else { context.site(SimSide::East).plan[Setting::InlineMax] };
         Self { context, clients, rng, keys: Default::default(), large }
     }
 

@@ -119,10 +119,9 @@ impl Simulation {
     }
 
     fn check_abandoned_files(&self) -> Result<(), String> {
-        let referenced: BTreeSet<String> = self.custody.blobs().map(|(_, blob, _)| blob.to_string()).collect();
+        let referenced: BTreeSet<_> = self.custody.blobs().map(|(_, blob, _)| blob).collect();
         let files: Vec<_> = (0..self.cluster.machines.len()).flat_map(|at| self.cluster.blob_files(at)).collect();
-        let names = files.iter().filter_map(|path| path.file_name()?.to_str());
-        let abandoned = names.filter(|name| !referenced.contains(*name)).count();
+        let abandoned = files.iter().filter(|(_, blob)| !referenced.contains(blob)).count();
 
         if abandoned * 10 > files.len() {
             return Err(format!("progress: {abandoned} of {} blob files are unreferenced", files.len()));

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use futures::future::join;
 use holdfast_gateway_sync::replication::control::{DemotionOutcome, OnDivergence};
 use holdfast_gateway_sync::site::SiteDemotion;
+use holdfast_wire::bucket::BucketState::Creating;
 use holdfast_wire::replication::SiteRole;
 use tokio::time::sleep;
 
@@ -88,12 +89,15 @@ impl WholeSiteOperator {
             sleep(CACHE_AGE).await;
             self.check_keys(side, |_| false).await?;
         }
-        let ours = SharedState::of(&context.until("read the fenced site", || self.observe(side)).await);
+        let ours = context.until("read the fenced site", || self.observe(side)).await;
+        let is_unacknowledged =
+            |name: &str| ours.buckets.iter().any(|it| it.name.as_str() == name && it.state == Creating);
         let theirs = SharedState::of(&context.until("read the primary", || self.observe(side.other())).await);
         let lost = self.missing_at(side.other()).await;
         let versions = report.buckets.iter().flat_map(|(_, bucket)| &bucket.named).map(|it| it.record.key.to_string());
         let named: BTreeSet<String> = report.differences.iter().map(|it| it.name.clone()).chain(versions).collect();
-        if let Some(unnamed) = ours.differences(&theirs).iter().chain(&lost).find(|name| !named.contains(*name)) {
+        let differing = SharedState::of(&ours).differences(&theirs);
+        if let Some(unnamed) = differing.union(&lost).find(|name| !named.contains(*name) && !is_unacknowledged(name)) {
             return Err(format!("losses are named: the sites differ in {unnamed}, but demote names {named:?}"));
         }
         context.journal.count(NAMED, lost.len() as u64);
