@@ -138,21 +138,30 @@ pub fn keys_of(write: &Write) -> Vec<ObjectKey> {
     match write {
         Write::Delete { keys, .. } => keys.iter().filter(|it| !it.is_placeholder()).map(|it| it.key.clone()).collect(),
         Write::Amend(amend) => vec![amend.key.clone()],
+        Write::Rename(rename) => vec![rename.key.clone(), rename.from_key.clone()],
+        Write::CreateUpload { upload, .. } => vec![upload.key.clone()],
+        Write::AbortUpload { key, .. } => vec![key.clone()],
+        Write::Replicate(replica) => vec![replica.key.clone()],
+        Write::Rewrap(rewrap) => rewrap.swaps.iter().map(|swap| swap.from.key.clone()).collect(),
+        Write::Rewind(rewind) | Write::RestrictedRewind(rewind, _) => {
+            rewind.steps.iter().map(|step| step.key.clone()).collect()
+        }
         _ => write.stored_key().into_iter().cloned().collect(),
     }
 }
 
-/// Call this once all voters of `group` have a write. If a split has moved its keys since, a voter may have left
-/// `group` without the write, and still vote in the new shard.
+/// Call this once all voters of `group` have a write. If a split has moved its keys since, a voter of the new
+/// shard may lack it: that voter has left `group` without the write, or has passed its entry with a snapshot.
 ///
 /// # Errors
 /// Always [`CallError::Unknown`], because the write is committed regardless.
-pub fn check_new_shard(
+pub async fn check_new_shard(
     custody: &Custody,
     group: &RaftGroup,
     bucket: &Bucket,
     keys: &[ObjectKey],
     outcome: &mut WriteOutcome,
+    deadline: Instant,
 ) -> Result<(), CallError> {
     let holds = |shard: &RaftGroup, key: &ObjectKey| shard.index().reader().holds(bucket, key);
     let moved: Vec<&ObjectKey> = keys.iter().filter(|key| !holds(group, key)).collect();
@@ -163,12 +172,22 @@ pub fn check_new_shard(
     }
 
     let confirmed: BTreeSet<u64> = group.voter_sets().into_iter().flatten().collect();
-    let child = group.index().last_split().and_then(|split| custody.member.group(split.child).ok());
-    let voters = child.filter(|child| moved.iter().all(|key| holds(child, key))).map(|child| child.voter_sets());
-    if voters.is_some_and(|sets| !sets.is_empty() && sets.iter().all(|set| set.is_subset(&confirmed))) {
-        return Ok(());
-    }
-    Err(CallError::Unknown { reason: "committed, but the shard was split before every voter had the write".to_owned() })
+    let is_everywhere = async {
+        let child = custody.member.group(group.index().last_split()?.child).ok()?;
+        let voters: BTreeSet<u64> = child.voter_sets().into_iter().flatten().collect();
+        let index = child.applied();
+        if index == 0 || voters.is_empty() || !voters.is_subset(&confirmed) {
+            return None;
+        }
+
+        join_all(voters.into_iter().map(|voter| until_proven(custody, &child, NodeId(voter), None, index))).await;
+        // A report covers only the range that the shard holds afterwards.
+        child.confirm(deadline).await.ok()?;
+        moved.iter().all(|key| holds(&child, key)).then_some(())
+    };
+    timeout_at(deadline, Box::pin(is_everywhere)).await.ok().flatten().ok_or_else(|| CallError::Unknown {
+        reason: "committed, but the shard was split before every voter had the write".to_owned(),
+    })
 }
 
 #[derive(PartialEq, Eq)]

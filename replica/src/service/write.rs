@@ -150,7 +150,8 @@ async fn answer_repeat(
             let stored = CommittedWrite { bucket, destination, seq, index, holders: Vec::new() };
             ack_all::wait(&handler.custody, group, stored, deadline).await?;
         }
-        ack_all::check_new_shard(&handler.custody, group, bucket, &ack_all::keys_of(write), &mut outcome)?;
+        ack_all::check_new_shard(&handler.custody, group, bucket, &ack_all::keys_of(write), &mut outcome, deadline)
+            .await?;
     }
     // A gateway's own retry brings the same blob, which has a row until it has left the trash.
     let unused_blob = match write.new_body() {
@@ -220,7 +221,7 @@ async fn propose(
         let stored = CommittedWrite { bucket, destination, seq: *seq, index: proposed.index, holders };
         Box::pin(ack_all::wait(&handler.custody, group, stored, deadline)).await?;
     }
-    ack_all::check_new_shard(&handler.custody, group, bucket, &keys, &mut outcome)?;
+    ack_all::check_new_shard(&handler.custody, group, bucket, &keys, &mut outcome, deadline).await?;
     Ok(Committed { outcome, ack: proposed.ack, is_repeat })
 }
 

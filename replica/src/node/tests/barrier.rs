@@ -198,6 +198,43 @@ async fn ack_all_does_not_overlook_a_voter_that_has_left_only_the_parent_of_a_sp
     }
 }
 
+/// The snapshot has passed the write's entry, but covers only the half that the parent has kept.
+#[tokio::test(start_paused = true)]
+async fn ack_all_is_not_met_by_a_snapshot_of_the_parent_of_a_split() {
+    let mut stand = Stand::start(4, NodeConfig { log_retain_entries: 2, ..NodeConfig::default() }).await;
+    let leader = stand.leader().unwrap();
+    stand.cluster.stop_node(3).await;
+    let first_missed = leader.applied() + 1;
+    for _ in 0..20 {
+        leader.fence(soon()).await.unwrap();
+    }
+    stand.cluster.until("only a snapshot helps", || leader.log().first_index() > first_missed).await;
+
+    let write = Write::Put(put(stand.bucket.id, stand.key.parse().unwrap(), NewBody::Inline(Bytes::from("new"))));
+    let write = WriteRequest { ack: Some(AckMode::All), deadline_ms: 20_000, ..write_request(SHARD, write) };
+    let service = stand.cluster.nodes[1].as_ref().unwrap().service();
+    let attempt = tokio::spawn(service.call(Request::Write(write), Body::empty()));
+    sleep(Duration::from_millis(500)).await;
+    for command in [Command::PlanSplit(SPLIT), Command::Split { child: CHILD, round: 1 }] {
+        push(stand.cluster.host(1).member(), SHARD, &command, soon()).await.unwrap();
+    }
+    stand.show_split().await;
+
+    // The node cannot reach the leader of the new shard.
+    let leads_child = |at: usize| stand.cluster.host(at).group(CHILD).is_ok_and(|child| child.leads());
+    stand.cluster.until("the new shard has a leader", || leads_child(1) || leads_child(2)).await;
+    if leads_child(1) {
+        stand.cluster.host(1).group(CHILD).unwrap().transfer(stand.id(2), soon()).await.unwrap();
+    }
+    stand.cluster.net.cut(&name(2), &name(3));
+    stand.cluster.start_node(3).await;
+    let answer = attempt.await.unwrap().map(|(response, _)| response);
+
+    let has_child = stand.cluster.host(3).group(CHILD).is_ok_and(|child| child.applied() > 0);
+    assert!(stand.cluster.group(3).unwrap().index().last_split().is_some(), "no snapshot has arrived: {answer:?}");
+    assert!(has_child || matches!(answer, Err(CallError::Unknown { .. })), "{answer:?}");
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_shard_does_not_split_while_its_voters_change() {
     let stand = Stand::start(4, NodeConfig::default()).await;
