@@ -45,7 +45,19 @@ pub async fn run(client: &AdminClient, mut request: RemoveNode) -> Result<(), Co
         }
     }
     Stdout.line(format!("{} is removed", leaving.name));
+
+    // The removal has succeeded, even if the node that has responded so far is gone.
+    if let Some(warning) = client.status().await.ok().and_then(|status| successor_warning(&status, leaving)) {
+        Stderr.line(warning);
+    }
     Ok(())
+}
+
+/// A removed node that restarts without data joins again, and may have taken shards while the command was waiting.
+fn successor_warning(status: &ClusterStatus, removed: &NodeView) -> Option<String> {
+    let NodeView { name, id, .. } =
+        status.nodes.iter().find(|node| node.name == removed.name && node.id > removed.id)?;
+    Some(format!("warning: {name} has joined again as node {id}. If that node uses the same disk, keep the disk."))
 }
 
 /// Continues the removal of a node that is no longer listed. The cluster keeps no names of such nodes, so `node` is an id.
@@ -138,6 +150,16 @@ mod tests {
         for mistyped in ["n5", "4"] {
             assert!(id_of(mistyped).unwrap_err().contains("keep its disk"), "{mistyped}");
         }
+    }
+
+    #[test]
+    fn a_removal_warns_of_a_node_that_has_joined_again() {
+        let mut status = ClusterStatus::of(&healthy());
+        let removed = status.nodes[2].clone();
+        assert_eq!(successor_warning(&status, &removed), None, "a stale status may still list it");
+
+        status.nodes[2].id = 8;
+        assert!(successor_warning(&status, &removed).is_some_and(|warning| warning.contains("as node 8")));
     }
 
     #[test]
