@@ -92,8 +92,7 @@ impl Custody {
             let shard = &self.groups[&group];
             let moved = shard.voters != before.voters;
             if moved {
-                let voters = text(&shard.voters);
-                cluster.journal.note(format!("group {group} has the voters {voters} at entry {applied}"));
+                cluster.journal.note(format!("group {group} has the voters {:?} at entry {applied}", shard.voters));
             }
             let when = match before.applied {
                 0 => "when the shard began",
@@ -164,10 +163,10 @@ impl Custody {
         };
         let files: Vec<_> = nodes().filter_map(|node| Some(format!("node {node} had {}", form(node)?))).collect();
         Err(format!(
-            "{invariant}: {when}, blob {blob}{} of group {group} at entry {} had the voters {}, and {files:?}",
+            "{invariant}: {when}, blob {blob}{} of group {group} at entry {} had the voters {:?}, and {files:?}",
             if by_all { " (ack=all)" } else { "" },
             shard.applied,
-            text(&shard.voters)
+            shard.voters
         ))
     }
 }
@@ -189,9 +188,4 @@ fn read(cluster: &Cluster, at: usize, group: GroupId, applied: u64) -> Result<Sh
     let voters = node.applied_voters(group).ok_or_else(|| unreadable("it has no membership"))?;
     let coding = node.coding_of(group).unwrap_or_default();
     Ok(Shard { applied, voters, born: node.born_of(group), blobs: blobs.into_iter().collect(), coding })
-}
-
-fn text(sets: &[BTreeSet<NodeId>]) -> String {
-    let sets = sets.iter().map(|set| format!("{:?}", set.iter().map(|node| node.0).collect::<Vec<_>>()));
-    sets.collect::<Vec<_>>().join(" and ")
 }

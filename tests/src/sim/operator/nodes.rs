@@ -172,12 +172,17 @@ impl JobContext {
             self.wait(subject, format!("it is drained, and its disk has {left} blobs")).await;
         }
         self.with_cluster(move |site| {
+            // `remove` warns of a node that has restarted and joined again.
+            if site.cluster.machines[at].id.is_some_and(|now| now != id) {
+                site.cluster.roster.claimed.remove(&at);
+                return;
+            }
             let others = || site.cluster.enabled_machines().filter(|other| *other != at);
             let heir = site.staying().first().map(|(heir, _)| *heir).or(others().next()).unwrap_or(at);
             site.cluster.retire(at, heir);
         })
         .await;
-        self.note(format!("{subject}: its disk is destroyed"));
+        self.note(format!("{subject}: its disk is destroyed, unless it has joined again"));
         if matches!(way, DecommissionMethod::Drain | DecommissionMethod::DrainAndInspect) {
             self.remove(subject, id, None).await;
         }
