@@ -35,7 +35,9 @@ impl Simulation {
             self.until_none("vanished files are replaced", WHOLE_WITHIN + patrol_ms, |run| {
                 run.custody.misfit(&run.cluster, |blob| patrols && run.cluster.decayed.contains(&blob))
             })?;
-            self.until_none("the links of splits are deleted", MOVED_WITHIN, |run| run.garbage(false))?;
+            // A deletion that a power cut undoes is repeated for two hours, which a leap may have skipped.
+            let link = |run: &Self| run.garbage(false).filter(|_| run.cluster.leapt_ms == 0);
+            self.until_none("the links of splits are deleted", MOVED_WITHIN, link)?;
             for _ in 0..GARBAGE_DAYS {
                 self.cluster.leap(25 * 3_600_000, false);
                 self.run_for(3000, |_| false)?;

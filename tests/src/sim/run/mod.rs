@@ -342,9 +342,7 @@ impl Simulation {
     fn add_up(&self) {
         let Custody { uploads, history, .. } = &self.custody;
         self.journal.count(SIMULATED_MS, self.cluster.now_ms());
-        if self.cluster.erasure {
-            self.journal.count("fragments written", uploads.fragments);
-            self.journal.note(format!("{:?}", history.paths));
-        }
+        self.journal.count("fragments written", uploads.fragments);
+        self.journal.note(format!("{:?}", history.paths));
     }
 }
