@@ -35,9 +35,10 @@ impl Simulation {
             self.until_none("vanished files are replaced", WHOLE_WITHIN + patrol_ms, |run| {
                 run.custody.misfit(&run.cluster, |blob| patrols && run.cluster.decayed.contains(&blob))
             })?;
-            // A deletion that a power cut undoes is repeated for two hours, which a leap may have skipped.
+            // A deletion that a power cut undoes is repeated after 240 rounds, unless time has leapt by hours.
+            let within = MOVED_WITHIN + 240 * self.cluster.plan[Setting::CollectMs];
             let link = |run: &Self| run.garbage(false).filter(|_| run.cluster.leapt_ms == 0);
-            self.until_none("the links of splits are deleted", MOVED_WITHIN, link)?;
+            self.until_none("the links of splits are deleted", within, link)?;
             for _ in 0..GARBAGE_DAYS {
                 self.cluster.leap(25 * 3_600_000, false);
                 self.run_for(3000, |_| false)?;
