@@ -68,8 +68,8 @@ impl Simulation {
     fn garbage(&self, has_expired: bool) -> Option<String> {
         self.cluster.enabled_machines().find_map(|at| {
             let (group, blob) = self.cluster.blob_files(at).into_iter().find(|(group, blob)| {
-                let owner = self.custody.groups.iter().find(|(_, shard)| shard.blobs.contains_key(blob));
-                owner.map_or(has_expired, |(owner, _)| owner != group)
+                let mut owners = self.custody.groups.iter().filter(|(_, shard)| shard.blobs.contains_key(blob));
+                (has_expired || owners.clone().next().is_some()) && owners.all(|(owner, _)| owner != group)
             })?;
             Some(format!("{} keeps blob {blob} under group {group}", name(at)))
         })
