@@ -9,12 +9,9 @@ use holdfast_wire::bucket_query::{
 };
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BucketId, GroupId};
-use holdfast_wire::request::{Read, Request, Response, RootRequest};
+use holdfast_wire::request::{Read, Response, RootRequest};
 use holdfast_wire::usage::{BucketUsage, Usage};
 
-use super::buckets::has_map;
-use super::core::LatencyClass;
-use super::query::ReplicaQuery;
 use super::{RouteError, Router};
 
 impl Router {
@@ -42,30 +39,18 @@ impl Router {
         query: &BucketQuery,
         detail: &BucketDetail,
     ) -> Result<BucketPage<Bucket>, RouteError> {
-        match Box::pin(self.ask_for_page(RootRequest::BucketPage(query.clone(), detail.clone()))).await? {
+        let request = RootRequest::BucketPage(query.clone(), detail.clone());
+        match Box::pin(self.core.ask_root(request, self.core.deadline())).await? {
             Response::BucketPage(page) => Ok(page),
             other => Err(self.core.unexpected_response(&other)),
         }
     }
 
     pub async fn summary_page(&self, query: &BucketQuery) -> Result<BucketPage<BucketSummary>, RouteError> {
-        match Box::pin(self.ask_for_page(RootRequest::BucketSummaries(query.clone()))).await? {
+        match Box::pin(self.core.ask_root(RootRequest::BucketSummaries(query.clone()), self.core.deadline())).await? {
             Response::BucketSummaries(page) => Ok(page),
             other => Err(self.core.unexpected_response(&other)),
         }
-    }
-
-    async fn ask_for_page(&self, paged: RootRequest) -> Result<Response, RouteError> {
-        let core = &self.core;
-        let request = |_, _| Request::Root(paged.clone());
-        let query = ReplicaQuery {
-            group: &|view| has_map(view),
-            request: &request,
-            pace: LatencyClass::Root,
-            avoid: &[],
-            deadline: core.deadline(),
-        };
-        Ok(core.ask(query).await?.response)
     }
 
     /// The usage of every bucket that has any, summed over the shards. Each page of them has `within`.

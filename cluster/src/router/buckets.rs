@@ -125,7 +125,7 @@ impl RouterCore {
     }
 }
 
-pub(super) fn has_map(view: &crate::membership::MembershipView) -> Option<GroupId> {
+fn has_map(view: &crate::membership::MembershipView) -> Option<GroupId> {
     view.map().group(GroupId::ROOT).map(|place| place.group)
 }
 
