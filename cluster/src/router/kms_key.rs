@@ -45,17 +45,7 @@ impl KmsKeyLease<'_> {
 
 /// The data key that a write stores, if a KMS has wrapped it. A rewrap has several, and is not covered.
 pub(super) fn kms_key_of(write: &Write) -> Option<&Encryption> {
-    let seal = match write {
-        Write::Put(put) => put.attributes.seal.as_ref(),
-        Write::Copy(copy) => copy.attributes.seal.as_ref(),
-        Write::CreateUpload { upload, .. } => upload.attributes.seal.as_ref(),
-        Write::Ingest(ingest) => ingest.version.as_ref().and_then(|(object, _)| object.detail.seal.as_ref()),
-        Write::Replicate(replica) => replica.version().and_then(|version| version.object.detail.seal.as_ref()),
-        Write::Delete { .. } | Write::Rename(_) | Write::Amend(_) | Write::Undelete(_) | Write::Differs(_) => None,
-        Write::PutPart(_) | Write::CopyPart(_) | Write::CompleteUpload(_) | Write::AbortUpload { .. } => None,
-        Write::Rewrap(_) | Write::Rewind(_) | Write::RestrictedRewind(..) => None,
-    };
-    seal.filter(|seal| seal.is_wrapped_by_kms())
+    write.seal().filter(|seal| seal.is_wrapped_by_kms())
 }
 
 impl Router {

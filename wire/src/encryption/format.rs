@@ -13,18 +13,8 @@ pub fn is_kms_default(kind: Document, text: Option<&str>) -> bool {
 impl Write {
     /// Whether the write requires [`KMS_FORMAT`](crate::format::KMS_FORMAT) because of its keys.
     pub fn needs_kms_format(&self) -> bool {
-        let seal = match self {
-            Self::Rewrap(_) => return true,
-            Self::Put(put) => put.attributes.seal.as_ref(),
-            Self::Copy(copy) => copy.attributes.seal.as_ref(),
-            Self::CreateUpload { upload, .. } => upload.attributes.seal.as_ref(),
-            Self::Ingest(bring) => bring.version.as_ref().and_then(|(object, _)| object.detail.seal.as_ref()),
-            Self::Replicate(replica) => replica.version().and_then(|version| version.object.detail.seal.as_ref()),
-            Self::Delete { .. } | Self::CopyPart(_) | Self::Rename(_) | Self::Amend(_) | Self::PutPart(_) => None,
-            Self::CompleteUpload(_) | Self::AbortUpload { .. } | Self::Undelete(_) | Self::Differs(_) => None,
-            Self::Rewind(_) | Self::RestrictedRewind(..) => None,
-        };
-        seal.is_some_and(|seal| matches!(seal.by, SealedBy::Transit(_) | SealedBy::Kms(_)))
+        matches!(self, Self::Rewrap(_))
+            || self.seal().is_some_and(|seal| matches!(seal.by, SealedBy::Transit(_) | SealedBy::Kms(_)))
     }
 }
 

@@ -9,8 +9,8 @@ use crate::acl::Acl;
 use crate::bucket::AckMode;
 use crate::condition::{ETags, ReadCondition, UnmetCondition, WriteCondition};
 use crate::deleted::Undelete;
-use crate::encryption::Salt;
 use crate::encryption::rewrap::Rewrap;
+use crate::encryption::{Encryption, Salt};
 use crate::feed::Actor;
 use crate::history::Rewind;
 use crate::id::{BucketId, GroupId, ObjectKey, RequestId, Seq, UploadId, VersionId};
@@ -125,6 +125,20 @@ impl Write {
             Self::Replicate(replica) => replica.version().map(|_| &replica.key),
             Self::Differs(_) | Self::Rewrap(_) | Self::Rewind(_) | Self::RestrictedRewind(..) => None,
             Self::Delete { .. } | Self::Amend(_) | Self::CreateUpload { .. } | Self::AbortUpload { .. } => None,
+        }
+    }
+
+    /// The wrapped data key that the write stores, if any. A rewrap has several, and is not covered.
+    pub fn seal(&self) -> Option<&Encryption> {
+        match self {
+            Self::Put(put) => put.attributes.seal.as_ref(),
+            Self::Copy(copy) => copy.attributes.seal.as_ref(),
+            Self::CreateUpload { upload, .. } => upload.attributes.seal.as_ref(),
+            Self::Ingest(ingest) => ingest.version.as_ref().and_then(|(object, _)| object.detail.seal.as_ref()),
+            Self::Replicate(replica) => replica.version().and_then(|version| version.object.detail.seal.as_ref()),
+            Self::Delete { .. } | Self::Rename(_) | Self::Amend(_) | Self::Undelete(_) | Self::Differs(_) => None,
+            Self::PutPart(_) | Self::CopyPart(_) | Self::CompleteUpload(_) | Self::AbortUpload { .. } => None,
+            Self::Rewrap(_) | Self::Rewind(_) | Self::RestrictedRewind(..) => None,
         }
     }
 
