@@ -14,14 +14,10 @@ pub struct IdentityCopy {
     pub(crate) changing: tokio::sync::Mutex<()>,
 }
 
-// For a read without identities.
-holdfast_wire::needed_for_protocol!(5);
-
 /// The result of a linearizable read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IdentityRead {
-    /// `None` if a node of an older release has nothing newer than the version that the caller knows.
-    pub identities: Option<Identities>,
+    pub identities: Identities,
     /// The link to another site, [for access](SiteLink::for_access). The identities are not older than it.
     pub site: Option<SiteLink>,
 }
@@ -36,16 +32,10 @@ impl IdentityCopy {
     ) -> Result<Option<IdentityRead>, E> {
         for base in self.bases() {
             let copy = TrailingField(Some(base.stamp()));
-            let (update, site) = match ask(RootRequest::Identities { known, copy }).await? {
-                Response::IdentityUpdate(update, site) => (*update, site),
-                Response::Identities(Some(whole), site) => (IdentityUpdate::Whole(whole), site.0),
-                Response::Identities(None, site) => {
-                    return Ok(Some(IdentityRead { identities: None, site: site.0.map(|link| *link) }));
-                }
-                _ => break,
-            };
-            if let Some(identities) = self.update(&base, update) {
-                return Ok(Some(IdentityRead { identities: Some(identities), site: site.map(|link| *link) }));
+            let response = ask(RootRequest::Identities { known, copy }).await?;
+            let Response::IdentityUpdate(update, site) = response else { break };
+            if let Some(identities) = self.update(&base, *update) {
+                return Ok(Some(IdentityRead { identities, site: site.map(|link| *link) }));
             }
         }
         Ok(None)
@@ -120,7 +110,7 @@ mod tests {
             let update = current.update_from((stamp.version > 0).then_some(assumed));
             std::future::ready(Ok::<_, ()>(Response::IdentityUpdate(Box::new(update), None)))
         };
-        assert_eq!(copy.read(0, ask).await.unwrap().unwrap().identities.as_ref(), Some(current));
+        assert_eq!(copy.read(0, ask).await.unwrap().unwrap().identities, *current);
         requests.get()
     }
 

@@ -15,7 +15,7 @@ impl Admin {
     /// transferred.
     pub async fn identities(&self) -> Result<Identities, AdminError> {
         let read = self.cluster.router().identity_copy().read(0, |request| self.cluster.root(request)).await?;
-        Ok(read.ok_or(OperationError::UnexpectedResponse)?.identities.unwrap_or_default())
+        Ok(read.ok_or(OperationError::UnexpectedResponse)?.identities)
     }
 
     /// Applies the changes that `decide` computes from the current identities, and retries after a concurrent change.

@@ -37,7 +37,7 @@ pub enum IdentityChangeError<E> {
 impl Router {
     /// The cluster's identities. Only the changes since this process's last read are transferred.
     pub async fn current_identities(&self) -> Result<Identities, RouteError> {
-        Ok(self.identities_and_site(0).await?.identities.unwrap_or_default())
+        Ok(self.identities_and_site(0).await?.identities)
     }
 
     /// The identities and the link to another site, for a caller that has the version `known`.
@@ -62,7 +62,7 @@ impl Router {
         for _ in 0..ATTEMPTS_MAX {
             let read = Box::pin(copy.read(0, |request| self.ask_root_leader(request))).await;
             let read = read.map_err(IdentityChangeError::Call)?.ok_or(IdentityChangeError::UnexpectedResponse)?;
-            let now = read.identities.unwrap_or_default();
+            let now = read.identities;
             let changes = decide(&now).map_err(IdentityChangeError::Rejected)?;
             if changes.is_empty() {
                 return Ok(false);

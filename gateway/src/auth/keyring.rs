@@ -67,7 +67,8 @@ pub trait IdentitySource: Send + Sync + 'static {
 #[async_trait::async_trait]
 impl IdentitySource for Router {
     async fn newer(&self, known: u64) -> Result<Option<Identities>, RouteError> {
-        Ok(self.identities_and_site(known).await?.identities.filter(|identities| identities.version > known))
+        let identities = self.identities_and_site(known).await?.identities;
+        Ok((identities.version > known).then_some(identities))
     }
 
     async fn poll(
@@ -76,7 +77,7 @@ impl IdentitySource for Router {
         site: Option<&SiteLink>,
     ) -> Result<(Option<Identities>, Option<SiteLink>), RouteError> {
         let read = self.identities_and_site(known.version).await?;
-        let (newer, link) = (read.identities.filter(|identities| identities.stamp() != known.stamp()), read.site);
+        let (newer, link) = ((read.identities.stamp() != known.stamp()).then_some(read.identities), read.site);
         // A cached bucket policy may still grant something to the removed name, which somebody else can now take.
         let has_removals = newer.as_ref().is_some_and(|newer| records::any_removed_since(newer, known));
         if has_removals || link.as_ref().map(|link| link.changed) != site.map(|link| link.changed) {

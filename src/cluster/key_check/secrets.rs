@@ -88,5 +88,5 @@ impl KeyCheck {
 
 async fn identities(cluster: &Cluster) -> Result<Identities, OperationError> {
     let read = cluster.router.identity_copy().read(0, |request| cluster.root(request)).await?;
-    Ok(read.ok_or(OperationError::UnexpectedResponse)?.identities.unwrap_or_default())
+    Ok(read.ok_or(OperationError::UnexpectedResponse)?.identities)
 }

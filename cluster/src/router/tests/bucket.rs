@@ -5,7 +5,6 @@ use std::time::Duration;
 use holdfast_wire::bucket::BucketState;
 use holdfast_wire::configuration::BucketChange;
 use holdfast_wire::id::BucketName;
-use holdfast_wire::identity::Identities;
 use holdfast_wire::placement::Placement;
 use holdfast_wire::request::RootRequest;
 use tokio::time::sleep;
@@ -186,20 +185,4 @@ async fn a_bucket_that_is_only_being_created_is_none_that_a_replica_knows() {
     });
     let unborn = bench.router.bucket(&name("unborn")).await;
     assert!(matches!(unborn, Err(RouteError::SlowDown(_))), "{unborn:?}");
-}
-
-#[tokio::test(start_paused = true)]
-async fn identities_are_those_of_a_root_group_of_an_older_release() {
-    let bench = bench(1).await;
-    bench.fleet.script(|_, request| match request {
-        Request::Root(RootRequest::Identities { known: 4, .. }) => ok(Response::Identities(None, Default::default())),
-        Request::Root(RootRequest::Identities { .. }) => ok(Response::Identities(
-            Some(Box::new(Identities { version: 4, ..Identities::default() })),
-            Default::default(),
-        )),
-        other => panic!("{other:?}"),
-    });
-    assert_eq!(bench.router.identities_and_site(3).await.unwrap().identities.unwrap().version, 4);
-    assert_eq!(bench.router.identities_and_site(4).await.unwrap().identities, None);
-    assert_eq!(bench.router.current_identities().await.unwrap().version, 4);
 }

@@ -1,8 +1,8 @@
 use std::convert::Infallible;
 
 use holdfast_wire::heartbeat::Heartbeat;
-use holdfast_wire::identity::{IdentityChange, RecordName};
-use holdfast_wire::request::{RootRequest, TrailingField};
+use holdfast_wire::identity::{IdentityChange, IdentityUpdate, RecordName};
+use holdfast_wire::request::RootRequest;
 
 use super::*;
 
@@ -13,7 +13,9 @@ async fn submit(format: Option<u8>, change: IdentityChange) -> Result<bool, Stri
         node.say(Heartbeat { cluster_format: format, ..node.heartbeat() });
     }
     fleet.script(|_, request| match request {
-        Request::Root(RootRequest::Identities { .. }) => ok(Response::Identities(None, TrailingField(None))),
+        Request::Root(RootRequest::Identities { .. }) => {
+            ok(Response::IdentityUpdate(Box::new(IdentityUpdate::Whole(Box::default())), None))
+        }
         Request::Root(RootRequest::EditIdentities { .. }) => ok(Response::Done),
         _ => ScriptedReply::Soundly,
     });

@@ -14,6 +14,7 @@ use holdfast_wire::feed::{FeedRequest, FeedResponse, FeedStatus, ReaderStatus, S
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::heartbeat::{CLOCK_UNKNOWN, GroupStatus, Heartbeat, Layout, NodeInfo, RaftRole};
 use holdfast_wire::id::{BucketId, BucketName, ClusterId, GroupId, NodeId};
+use holdfast_wire::identity::IdentityUpdate;
 use holdfast_wire::placement::{GroupPlacement, HashRange, Placement, ShardMap};
 use holdfast_wire::remote;
 use holdfast_wire::remote::{Remote, RemoteBucket, Remotes};
@@ -111,11 +112,14 @@ impl ClusterState {
                 self.role = self.next_role.take().unwrap_or(self.role);
                 bucket
             }
-            RootRequest::Identities { .. } => {
+            RootRequest::Identities { copy, .. } => {
                 if site.is_some() {
                     self.role = self.next_role.take().unwrap_or(self.role);
                 }
-                Response::Identities(None, TrailingField(site))
+                match copy.0 {
+                    Some(_) => Response::IdentityUpdate(Box::new(IdentityUpdate::Whole(Box::default())), site),
+                    None => Response::Identities(None, TrailingField(site)),
+                }
             }
             RootRequest::ConfirmBucket { .. } => self.confirm().map(|()| bucket)?,
             RootRequest::ChangeReplication { change, .. } => {
