@@ -123,6 +123,12 @@ impl GuardRefusal {
         Self { is_for_control: true, ..Self::method_not_allowed(RefusalCause::Query) }
     }
 
+    /// 411 `MissingContentLength`.
+    pub fn missing_content_length() -> Self {
+        let message = "You must provide the Content-Length HTTP header.";
+        Self::new(StatusCode::LENGTH_REQUIRED, "MissingContentLength", message, RefusalCause::Head)
+    }
+
     /// 501 `NotImplemented`.
     pub fn not_implemented(cause: RefusalCause) -> Self {
         let message = match cause {

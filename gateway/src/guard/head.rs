@@ -172,13 +172,7 @@ pub fn check_body(parts: &Parts, operation: Operation) -> Result<(), GuardRefusa
         _ => parts.version >= Version::HTTP_2 || has(header::CONTENT_LENGTH) || has(header::TRANSFER_ENCODING),
     };
     if operation.streams() && !framed {
-        let message = "You must provide the Content-Length HTTP header.";
-        return Err(GuardRefusal::new(
-            StatusCode::LENGTH_REQUIRED,
-            "MissingContentLength",
-            message,
-            RefusalCause::Head,
-        ));
+        return Err(GuardRefusal::missing_content_length());
     }
     Ok(())
 }

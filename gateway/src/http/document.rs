@@ -8,7 +8,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
+use holdfast_gateway_protocol::refusal::GuardRefusal;
 use http::{StatusCode, header};
 use http_body::Body;
 use http_body_util::BodyExt;
@@ -45,13 +45,7 @@ impl PendingDocument {
         }
         let document = report.document().unwrap_or_default();
         if !document.is_empty() && !head.headers.contains_key(header::CONTENT_LENGTH) {
-            let message = "You must provide the Content-Length HTTP header.";
-            return Err(GuardRefusal::new(
-                StatusCode::LENGTH_REQUIRED,
-                "MissingContentLength",
-                message,
-                RefusalCause::Head,
-            ));
+            return Err(GuardRefusal::missing_content_length());
         }
         Ok(document)
     }
