@@ -9,7 +9,7 @@ use holdfast_gateway_iam::policy::condition::{Condition, fold};
 use holdfast_gateway_iam::policy::keys::{ActionKey, ConditionKey};
 use holdfast_gateway_iam::policy::kms::{DECRYPT, GENERATE_DATA_KEY};
 use holdfast_gateway_iam::policy::principal::ACCOUNT;
-use holdfast_gateway_iam::policy::{AccessQuery, ConditionFacts, Decision, Effect, PolicySet, evaluate};
+use holdfast_gateway_iam::policy::{ConditionFacts, Decision, Effect};
 use holdfast_gateway_protocol::body::ReceivedBody;
 use holdfast_gateway_store::encryption::{KeyAction, KeyUse};
 use holdfast_gateway_store::local::{KeyCaller, KeyUser};
@@ -21,7 +21,7 @@ use s3s::S3Result;
 use super::access::reject;
 use super::facts::CallerContext;
 use super::required::ResourceRef;
-use crate::call::{Call, CallerIdentity, Invocation, ObjectName, named};
+use crate::call::{Call, CallerIdentity, Invocation, ObjectName};
 
 /// The entry that S3 adds to every encryption context.
 const S3_ARN: &str = "aws:s3:arn";
@@ -138,11 +138,7 @@ struct KeyFacts<'a> {
 
 impl KeyFacts<'_> {
     fn decide(&self, action: &str, name: &str) -> Decision {
-        let who = self.context.who;
-        let (identity, limits) = who.policies();
-        let (identity, limits) = (named(identity), named(limits));
-        let question = AccessQuery { action, resource: name, caller: who.caller(), facts: self };
-        evaluate(&question, &PolicySet { identity: &identity, session: &limits, ..PolicySet::default() })
+        self.context.who.decide(action, name, self)
     }
 
     /// "Encryption context" in the Amazon S3 User Guide. A client cannot supply its own value for `aws:s3:arn`.

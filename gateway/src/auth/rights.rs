@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use holdfast_cluster::router::{RouteError, Router};
+use holdfast_gateway_iam::policy::Decision;
 use holdfast_gateway_iam::policy::keys::ActionKey;
-use holdfast_gateway_iam::policy::{AccessQuery, Decision, PolicySet, evaluate};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::bucket_query::{BucketPage, BucketQuery};
 use http::HeaderMap;
@@ -14,7 +14,7 @@ use super::authorize::{Authorizer, BucketLookup, BucketSource, RecordUnavailable
 use super::facts::CallerContext;
 use super::keyring::Keyring;
 use super::required::{RequiredAction, ResourceRef};
-use crate::call::{CallerIdentity, ClientOrigin, Params, named};
+use crate::call::{CallerIdentity, ClientOrigin, Params};
 
 /// A caller and the context of its request.
 #[derive(Clone, Copy)]
@@ -123,8 +123,5 @@ pub fn plain_params() -> Params {
 
 /// Decides an action outside S3 by the caller's own policies.
 pub fn decide_without_bucket(context: &CallerContext<'_>, action: &str, resource: &str) -> Decision {
-    let (identity, limits) = context.who.policies();
-    let (identity, limits) = (named(identity), named(limits));
-    let question = AccessQuery { action, resource, caller: context.who.caller(), facts: context };
-    evaluate(&question, &PolicySet { identity: &identity, session: &limits, ..PolicySet::default() })
+    context.who.decide(action, resource, context)
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use holdfast_gateway_iam::policy::principal::{ACCOUNT, entity_arn};
-use holdfast_gateway_iam::policy::{Caller, Policy};
+use holdfast_gateway_iam::policy::{AccessQuery, Caller, ConditionFacts, Decision, Policy, PolicySet, evaluate};
 use holdfast_wire::id::ClusterId;
 use holdfast_wire::identity::EntityKind;
 use serde::{Deserialize, Serialize};
@@ -162,6 +162,13 @@ impl CallerIdentity {
             Self::Anonymous | Self::Root { .. } => (&[], &[]),
             Self::User { policies, limits, .. } | Self::Session { policies, limits, .. } => (policies, limits),
         }
+    }
+
+    /// Decides an action by the caller's own policies, without any bucket policy or ACL.
+    pub fn decide(&self, action: &str, resource: &str, facts: &dyn ConditionFacts) -> Decision {
+        let (identity, limits) = self.policies();
+        let policies = PolicySet { identity: &named(identity), session: &named(limits), ..PolicySet::default() };
+        evaluate(&AccessQuery { action, resource, caller: self.caller(), facts }, &policies)
     }
 
     /// The user or web identity that began a session's chain of roles, if it is known.

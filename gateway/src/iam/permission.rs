@@ -12,13 +12,13 @@ use holdfast_gateway_iam::policy::document::Scope;
 use holdfast_gateway_iam::policy::keys::{ActionKey, ConditionKey};
 use holdfast_gateway_iam::policy::pattern::Pattern;
 use holdfast_gateway_iam::policy::principal::ACCOUNT;
-use holdfast_gateway_iam::policy::{AccessQuery, ConditionFacts, Decision, Effect, PolicySet, Statement, evaluate};
+use holdfast_gateway_iam::policy::{ConditionFacts, Decision, Effect, Statement};
 use http::StatusCode;
 
 use super::{IamError, only_reads};
 use crate::auth::facts::CallerContext;
 use crate::auth::rights::decide_without_bucket;
-use crate::call::{CallerIdentity, DeniedAction, named};
+use crate::call::{CallerIdentity, DeniedAction};
 
 /// The actions of AWS's usual policy for rotating one's own keys.
 const SELF_SERVICE: [&str; 6] =
@@ -112,11 +112,8 @@ impl<'a> IamPermission<'a> {
             return Err(self.needs_admin(decision.clone(), " for the keys of others"));
         }
 
-        let (identity, limits) = who.policies();
-        let policies = PolicySet { identity: &named(identity), session: &named(limits), ..PolicySet::default() };
-        let facts = &IamFacts { permission: self, action, resource, subject };
-        let decision =
-            evaluate(&AccessQuery { action, resource: &resource.arn, caller: who.caller(), facts }, &policies);
+        let facts = IamFacts { permission: self, action, resource, subject };
+        let decision = who.decide(action, &resource.arn, &facts);
 
         let why = match &decision {
             Decision::Denied(_) => "with an explicit deny",
