@@ -94,11 +94,7 @@ impl Policy {
         if let Some((name, _)) = members.first() {
             return Err(wrong(name, PolicyProblem::UnknownElement));
         }
-        let statements = match statements {
-            Json::List(list) if list.is_empty() => return Err(wrong("Statement", PolicyProblem::Empty)),
-            Json::List(list) => list,
-            one => vec![one],
-        };
+        let statements = one_or_more(statements, "Statement")?;
         let reader = PolicyParser { kind, bucket, variables, new };
         let read = |(index, tree)| reader.statement(tree, &format!("Statement[{index}]"));
         let statements: Vec<Statement> = statements.into_iter().enumerate().map(read).collect::<Result<_, _>>()?;
@@ -431,35 +427,30 @@ fn text_of(tree: Json, at: &str) -> Result<String, MalformedPolicy> {
     }
 }
 
+/// The elements of a list that is not empty. A single element may be written without the list.
+fn one_or_more(tree: Json, at: &str) -> Result<Vec<Json>, MalformedPolicy> {
+    match tree {
+        Json::List(list) if list.is_empty() => Err(wrong(at, PolicyProblem::Empty)),
+        Json::List(list) => Ok(list),
+        one => Ok(vec![one]),
+    }
+}
+
 /// A string or a list of strings, not empty.
 fn texts(tree: Json, at: &str) -> Result<Vec<String>, MalformedPolicy> {
-    let list = match tree {
-        Json::List(list) => list,
-        one => vec![one],
-    };
-    if list.is_empty() {
-        return Err(wrong(at, PolicyProblem::Empty));
-    }
     let read = |(index, tree)| match tree {
         Json::Text(text) => Ok(text),
         _ => Err(wrong(format!("{at}[{index}]"), PolicyProblem::Type("a string or a list of strings"))),
     };
-    list.into_iter().enumerate().map(read).collect()
+    one_or_more(tree, at)?.into_iter().enumerate().map(read).collect()
 }
 
 /// Like [`texts`], but also accepts booleans and numbers and converts them to text.
 fn scalars(tree: Json, at: &str) -> Result<Vec<String>, MalformedPolicy> {
-    let list = match tree {
-        Json::List(list) => list,
-        one => vec![one],
-    };
-    if list.is_empty() {
-        return Err(wrong(at, PolicyProblem::Empty));
-    }
     let read = |(index, tree)| match tree {
         Json::Text(text) | Json::Number(text) => Ok(text),
         Json::Bool(truth) => Ok(truth.to_string()),
         _ => Err(wrong(format!("{at}[{index}]"), PolicyProblem::Type("a string, a number or a boolean"))),
     };
-    list.into_iter().enumerate().map(read).collect()
+    one_or_more(tree, at)?.into_iter().enumerate().map(read).collect()
 }
