@@ -85,6 +85,11 @@ pub fn text(document: &[u8]) -> Cow<'_, str> {
     encoding::of_xml(document).unwrap_or_else(|_| String::from_utf8_lossy(document))
 }
 
+/// The text of the first child element `name`, in any namespace.
+pub fn child_text<'a>(node: roxmltree::Node<'a, '_>, name: &str) -> Option<&'a str> {
+    node.children().find(|child| child.tag_name().name() == name)?.text()
+}
+
 fn exceeded(limit: shape::XmlLimitExceeded) -> GuardRefusal {
     GuardRefusal::new(StatusCode::BAD_REQUEST, "MalformedXML", format!("{MALFORMED}: {limit}"), RefusalCause::Document)
 }

@@ -7,6 +7,7 @@ use holdfast_gateway_protocol::error_xml::element;
 use holdfast_gateway_protocol::operation::Operation;
 use holdfast_gateway_protocol::query;
 use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
+use holdfast_gateway_protocol::xml::child_text;
 use holdfast_gateway_store::tagging_header;
 use holdfast_gateway_sync::feed::record::minio_metadata_name;
 use holdfast_wire::encryption::SealedBy;
@@ -77,17 +78,15 @@ async fn add(
 /// Returns each listed object with the offset of its closing tag.
 fn entries(listing: &str, bucket: &str) -> Option<Vec<(usize, ObjectName)>> {
     let document = Document::parse(listing).ok()?;
-    let child = |node: Node<'_, '_>, name| {
-        Some(node.children().find(|child| child.tag_name().name() == name)?.text()?.to_owned())
-    };
     let root = document.root_element();
-    let encoded = child(root, "EncodingType").is_some();
+    let encoded = child_text(root, "EncodingType").is_some();
     let entry = |node: Node<'_, '_>| {
-        let mut key = child(node, "Key")?;
+        let mut key = child_text(node, "Key")?.to_owned();
         if encoded {
             key = percent_decode_str(&key.replace('+', " ")).decode_utf8().ok()?.into_owned();
         }
-        let name = ObjectName { bucket: bucket.to_owned(), key, version: child(node, "VersionId") };
+        let version = child_text(node, "VersionId").map(str::to_owned);
+        let name = ObjectName { bucket: bucket.to_owned(), key, version };
         Some((listing[..node.range().end].rfind('<')?, name))
     };
     root.children().filter(|node| matches!(node.tag_name().name(), "Contents" | "Version")).map(entry).collect()

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_gateway_protocol::xml::shape;
+use holdfast_gateway_protocol::xml::{child_text, shape};
 use holdfast_wire::object::Summary;
 use percent_encoding::percent_decode_str;
 use roxmltree::{Document, Node};
@@ -57,8 +57,8 @@ impl Listing {
     }
 
     fn of(root: Node<'_, '_>) -> Option<Self> {
-        let encoded = child(root, "EncodingType") == Some("url");
-        let name = |node, element| match child(node, element)? {
+        let encoded = child_text(root, "EncodingType") == Some("url");
+        let name = |node, element| match child_text(node, element)? {
             text if encoded => Some(percent_decode_str(&text.replace('+', " ")).decode_utf8().ok()?.into_owned()),
             text => Some(text.to_owned()),
         };
@@ -72,13 +72,14 @@ impl Listing {
             }
         }
         listing.flag_ambiguous_order();
-        if child(root, "IsTruncated")?.parse().ok()? {
-            let marker =
-                |(element, parameter): (&str, &str)| Some((parameter.to_owned(), child(root, element)?.to_owned()));
+        if child_text(root, "IsTruncated")?.parse().ok()? {
+            let marker = |(element, parameter): (&str, &str)| {
+                Some((parameter.to_owned(), child_text(root, element)?.to_owned()))
+            };
             // Some releases of Ceph encode the keys, but not this marker.
             let last =
                 listing.entries.iter().map(|entry| &entry.key).chain(&listing.uploads).chain(&listing.prefixes).max();
-            let raw = child(root, "NextKeyMarker").map(str::to_owned);
+            let raw = child_text(root, "NextKeyMarker").map(str::to_owned);
             let key = raw.clone().filter(|raw| Some(raw) == last).or_else(|| name(root, "NextKeyMarker")).or(raw);
             listing.next.extend(key.map(|key| ("key-marker".to_owned(), key)));
             listing.next.extend(MARKERS.into_iter().filter_map(marker));
@@ -104,19 +105,16 @@ impl Listing {
 }
 
 fn entry(node: Node<'_, '_>, key: String) -> Option<RemoteListEntry> {
-    let id = child(node, "VersionId").unwrap_or(NULL).to_owned();
-    let (marker, modified_ms) = (node.tag_name().name() == "DeleteMarker", unix_ms(child(node, "LastModified")?)?);
+    let id = child_text(node, "VersionId").unwrap_or(NULL).to_owned();
+    let (marker, modified_ms) = (node.tag_name().name() == "DeleteMarker", unix_ms(child_text(node, "LastModified")?)?);
     let mut summary = Summary { versioned: id != NULL, marker, modified_ms, ..Summary::default() };
     if !marker {
-        summary.size = child(node, "Size")?.parse().ok()?;
-        summary.etag = child(node, "ETag")?.trim_matches('"').to_owned();
-        summary.storage_class = child(node, "StorageClass").filter(|class| *class != "STANDARD").map(str::to_owned);
+        summary.size = child_text(node, "Size")?.parse().ok()?;
+        summary.etag = child_text(node, "ETag")?.trim_matches('"').to_owned();
+        summary.storage_class =
+            child_text(node, "StorageClass").filter(|class| *class != "STANDARD").map(str::to_owned);
     }
-    Some(RemoteListEntry { key, id, latest: child(node, "IsLatest") != Some("false"), in_order: true, summary })
-}
-
-fn child<'a>(node: Node<'a, '_>, name: &str) -> Option<&'a str> {
-    node.children().find(|child| child.tag_name().name() == name)?.text()
+    Some(RemoteListEntry { key, id, latest: child_text(node, "IsLatest") != Some("false"), in_order: true, summary })
 }
 
 /// Parses a timestamp of an S3 document.

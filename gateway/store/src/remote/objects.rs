@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use holdfast_gateway_protocol::xml::shape;
+use holdfast_gateway_protocol::xml::{child_text, shape};
 use holdfast_wire::lock::ObjectLock;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use roxmltree::Node;
@@ -136,10 +136,7 @@ impl ObjectStore for RemoteObjects {
 pub fn parse_tags(document: &str) -> Option<Vec<(String, String)>> {
     let parsed = shape::response(document)?;
     let root = parsed.root_element();
-    let text = |node: &Node<'_, '_>, name: &str| {
-        let child = node.children().find(|child| child.tag_name().name() == name);
-        child.and_then(|child| child.text()).unwrap_or_default().to_owned()
-    };
+    let text = |tag: Node<'_, '_>, name: &str| child_text(tag, name).unwrap_or_default().to_owned();
     let tags = root.descendants().filter(|node| node.tag_name().name() == "Tag");
-    (root.tag_name().name() == "Tagging").then(|| tags.map(|tag| (text(&tag, "Key"), text(&tag, "Value"))).collect())
+    (root.tag_name().name() == "Tagging").then(|| tags.map(|tag| (text(tag, "Key"), text(tag, "Value"))).collect())
 }

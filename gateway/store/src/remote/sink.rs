@@ -11,7 +11,7 @@ use futures::{StreamExt, stream};
 use holdfast_gateway_protocol::body::{Intake, ReceivedBody};
 use holdfast_gateway_protocol::checksum;
 use holdfast_gateway_protocol::checksum::claim::ChecksumClaim;
-use holdfast_gateway_protocol::xml::{shape, stored};
+use holdfast_gateway_protocol::xml::{child_text, shape, stored};
 use holdfast_wire::object::Checksum;
 use http::response::Parts;
 use http::{HeaderName, HeaderValue, Method, header};
@@ -229,10 +229,9 @@ fn result(body: &[u8], root: &str, child: &str) -> Result<Option<String>, Remote
     let text = std::str::from_utf8(body).map_err(|_| unexpected())?;
     let document = shape::response(text.trim_start()).ok_or_else(unexpected)?;
     let element = document.root_element();
-    let text_of = |name: &str| element.children().find(|node| node.tag_name().name() == name)?.text();
     match element.tag_name().name() {
-        "Error" => Err(response::within(text_of("Code").unwrap_or("InternalError"))),
-        name if name == root => Ok(text_of(child).map(str::to_owned)),
+        "Error" => Err(response::within(child_text(element, "Code").unwrap_or("InternalError"))),
+        name if name == root => Ok(child_text(element, child).map(str::to_owned)),
         _ => Err(unexpected().into()),
     }
 }

@@ -1,9 +1,8 @@
 //! Lists the versions that a forced delete removes, one page at a time.
 
 use holdfast_gateway_protocol::error::slow_down;
-use holdfast_gateway_protocol::xml::shape;
+use holdfast_gateway_protocol::xml::{child_text, shape};
 use percent_encoding::percent_decode_str;
-use roxmltree::Node;
 use s3s::S3Result;
 
 use super::steps::Steps;
@@ -53,28 +52,23 @@ impl<'a> VersionListing<'a> {
     }
 }
 
-/// The text of the child element `name`.
-pub fn child<'a>(node: Node<'a, '_>, name: &str) -> Option<&'a str> {
-    node.children().find(|child| child.tag_name().name() == name)?.text()
-}
-
 /// The entries of a page, and the marker of the next; `None` if the document is invalid.
 fn read(document: &[u8], bucket: &str) -> Option<(Vec<ObjectName>, Option<Marker>)> {
     let document = shape::response(str::from_utf8(document).ok()?)?;
     let root = document.root_element();
-    let is_encoded = child(root, "EncodingType").is_some();
+    let is_encoded = child_text(root, "EncodingType").is_some();
     let key = |text: &str| match is_encoded {
         true => percent_decode_str(&text.replace('+', " ")).decode_utf8().ok().map(|key| key.into_owned()),
         false => Some(text.to_owned()),
     };
     let mut versions = Vec::new();
     for entry in root.children().filter(|node| matches!(node.tag_name().name(), "Version" | "DeleteMarker")) {
-        let version = child(entry, "VersionId").map(str::to_owned);
-        versions.push(ObjectName { bucket: bucket.to_owned(), key: key(child(entry, "Key")?)?, version });
+        let version = child_text(entry, "VersionId").map(str::to_owned);
+        versions.push(ObjectName { bucket: bucket.to_owned(), key: key(child_text(entry, "Key")?)?, version });
     }
-    if child(root, "IsTruncated") != Some("true") {
+    if child_text(root, "IsTruncated") != Some("true") {
         return Some((versions, None));
     }
-    let version = child(root, "NextVersionIdMarker").unwrap_or_default().to_owned();
-    Some((versions, Some((key(child(root, "NextKeyMarker")?)?, version))))
+    let version = child_text(root, "NextVersionIdMarker").unwrap_or_default().to_owned();
+    Some((versions, Some((key(child_text(root, "NextKeyMarker")?)?, version))))
 }

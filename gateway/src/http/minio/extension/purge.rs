@@ -13,7 +13,7 @@ use holdfast_gateway_iam::policy::action::FORCE_DELETE_BUCKET;
 use holdfast_gateway_protocol::error::{custom, slow_down};
 use holdfast_gateway_protocol::error_xml::element;
 use holdfast_gateway_protocol::minio_extension::{self, FORCE_DELETE, Place};
-use holdfast_gateway_protocol::xml::{shape, writing};
+use holdfast_gateway_protocol::xml::{child_text, shape, writing};
 use holdfast_gateway_store::Location;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::replication::SiteRole;
@@ -21,7 +21,7 @@ use http::request::Parts;
 use http::{Method, StatusCode, header};
 use s3s::{Body, S3Error, S3ErrorCode, S3Result, s3_error};
 
-use super::listing::{Scope, VersionListing, child};
+use super::listing::{Scope, VersionListing};
 use super::steps::{self, Steps};
 use crate::auth::BucketLookup;
 use crate::call::{CallerIdentity, Intent, ObjectName};
@@ -212,7 +212,7 @@ fn first_error(response: &[u8]) -> Option<S3Error> {
     let text = String::from_utf8_lossy(response);
     let Some(document) = shape::response(&text) else { return Some(slow_down()) };
     let failed = document.root_element().children().find(|node| node.tag_name().name() == "Error")?;
-    let text_of = |name: &str| child(failed, name).unwrap_or_default();
+    let text_of = |name: &str| child_text(failed, name).unwrap_or_default();
     let mut error = steps::error(text_of("Code"), text_of("Message").to_owned());
     if error.status_code().is_none() {
         error.set_status_code(StatusCode::CONFLICT);
