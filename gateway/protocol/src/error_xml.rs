@@ -37,7 +37,7 @@ pub fn escape(xml: &mut String, value: &str) {
     }
 }
 
-/// Formats a time for an error document, in whole seconds: `2026-11-30T12:00:00Z`.
+/// Formats a time in whole seconds: `2026-11-30T12:00:00Z`.
 pub fn iso_8601(unix_ms: u64) -> Option<String> {
     let time = OffsetDateTime::from_unix_timestamp(i64::try_from(unix_ms / 1000).ok()?).ok()?;
     time.format(format_description!("[year]-[month]-[day]T[hour]:[minute]:[second]Z")).ok()

@@ -7,6 +7,7 @@ use holdfast_gateway_iam::policy::condition::{Condition, fold};
 use holdfast_gateway_iam::policy::keys::{ActionKey, ConditionKey, GlobalKey, TokenClaim};
 use holdfast_gateway_iam::policy::principal::{ACCOUNT, entity_arn};
 use holdfast_gateway_iam::policy::{Caller, ConditionFacts, kms, version};
+use holdfast_gateway_protocol::error_xml::iso_8601;
 use holdfast_gateway_protocol::operation::Operation;
 use holdfast_gateway_protocol::{query, sigv4};
 use holdfast_gateway_store::encryption::key_name;
@@ -16,8 +17,6 @@ use holdfast_wire::identity::EntityKind;
 use holdfast_wire::migration;
 use holdfast_wire::remote::RemoteBucket;
 use http::HeaderMap;
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
 
 use super::required::{RequiredAction, RequirementReason};
 use super::upload;
@@ -68,7 +67,7 @@ impl<'a> CallerContext<'a> {
 
     fn global(&self, key: GlobalKey) -> Option<String> {
         Some(match key {
-            GlobalKey::CurrentTime => timestamp(self.now_ms)?,
+            GlobalKey::CurrentTime => iso_8601(self.now_ms)?,
             GlobalKey::EpochTime => (self.now_ms / 1000).to_string(),
             GlobalKey::FederatedProvider => Caller::Federated(&self.federation()?.provider).arn()?,
             GlobalKey::MultiFactorAuthPresent => self.who.provenance().map(|_| false.to_string())?,
@@ -91,7 +90,7 @@ impl<'a> CallerContext<'a> {
             GlobalKey::ResourceAccount => ACCOUNT.to_owned(),
             GlobalKey::SecureTransport => self.origin?.secure.to_string(),
             GlobalKey::SourceIp => self.origin.filter(|origin| !origin.address.is_unspecified())?.address.to_string(),
-            GlobalKey::TokenIssueTime => timestamp(self.who.provenance()?.issued_ms)?,
+            GlobalKey::TokenIssueTime => iso_8601(self.who.provenance()?.issued_ms)?,
             GlobalKey::UserAgent => self.header("user-agent")?,
             GlobalKey::UserId => match self.who {
                 CallerIdentity::Anonymous => ANONYMOUS.to_owned(),
@@ -280,11 +279,6 @@ impl ConditionFacts for RequestFacts<'_> {
             _ => self.context.assumed_result(condition, denies),
         }
     }
-}
-
-/// RFC 3339, in whole seconds.
-fn timestamp(unix_ms: u64) -> Option<String> {
-    OffsetDateTime::from_unix_timestamp((unix_ms / 1000) as i64).ok()?.format(&Rfc3339).ok()
 }
 
 #[cfg(test)]

@@ -2,9 +2,7 @@
 
 use holdfast_gateway_iam::policy::Caller;
 use holdfast_gateway_iam::policy::principal::ACCOUNT;
-use holdfast_gateway_protocol::error_xml::element;
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
+use holdfast_gateway_protocol::error_xml::{element, iso_8601};
 
 use crate::auth::session::{SessionClaims, SessionKey};
 use crate::call::CallerIdentity;
@@ -32,9 +30,7 @@ fn credentials(xml: &mut String, key: &SessionKey, expires_ms: u64) {
     element(xml, "AccessKeyId", &key.access_key);
     element(xml, "SecretAccessKey", key.secret.expose());
     element(xml, "SessionToken", &key.token);
-    let until = OffsetDateTime::from_unix_timestamp((expires_ms / 1000) as i64).ok();
-    let until = until.and_then(|until| until.format(&Rfc3339).ok()).unwrap_or_default();
-    element(xml, "Expiration", &until);
+    element(xml, "Expiration", &iso_8601(expires_ms).unwrap_or_default());
     xml.push_str("</Credentials>");
 }
 
