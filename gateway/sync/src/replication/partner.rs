@@ -261,6 +261,7 @@ const NOT_UNDERSTOOD: &str = "the request was damaged, or is of a version that i
 
 /// Whether the other site may run a release that does not know the call.
 pub(super) fn is_unknown_call(error: &ReplicationError) -> bool {
+    holdfast_wire::needed_for_protocol!(5);
     matches!(error, ReplicationError::Partner(PartnerRefusal::Other(reason)) if reason == NOT_UNDERSTOOD)
 }
 

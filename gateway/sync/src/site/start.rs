@@ -218,6 +218,7 @@ impl SiteReplicator {
     /// Leaves in a preview what the standby can read, and from format 5 on only the buckets that may be conflicts.
     async fn narrowed(&self, mut preview: SiteSnapshot, partner: &SitePartner) -> Result<SiteSnapshot, SiteError> {
         let (_, state) = partner.probe_state().await?;
+        holdfast_wire::needed_for_protocol!(5);
         if !self.router().has_site_changes() || state.format < SITE_CHANGES_FORMAT {
             return Ok(preview.limited_to(SITE_FORMAT));
         }

@@ -85,6 +85,8 @@ impl SiteReplicator {
             return Ok(TimelineVerdict::Intact);
         }
 
+        // For a partner that cannot read the call.
+        holdfast_wire::needed_for_protocol!(5);
         let call = SiteCall::FindLost { positions: positions.clone(), within };
         match self.partner(&link.remote).await?.call(call).await {
             Ok((report, _)) if report.cluster != pairing.partner => Ok(TimelineVerdict::Unknown),
