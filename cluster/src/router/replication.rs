@@ -106,17 +106,16 @@ impl Router {
         let round = ReplicationLink::of(bucket).map_or(0, |link| link.round);
         let list = ListRecords { bucket: bucket.id, round, after, limit: limit.max(1) };
         let read = |_: &Bucket| Read::Records(list.clone());
-        let (mut all, mut more, mut is_dated) = (Vec::new(), false, true);
+        let (mut all, mut more) = (Vec::new(), false);
         for answer in self.core.ask_shards_again(bucket, "", strong(RequestModes::default()), read).await? {
             let Response::Records(some) = answer else { return Err(self.core.unexpected_response(&answer)) };
-            is_dated &= some.noncurrent_ms.0.is_some();
             more |= some.more;
             all.extend(some.records.into_iter().zip(some.noncurrent_ms.0.into_iter().flatten().chain(repeat(None))));
         }
         all.sort_by(|(a, _), (b, _)| (&a.key, Reverse(a.summary.seq)).cmp(&(&b.key, Reverse(b.summary.seq))));
         more |= all.len() > list.limit as usize;
         let (records, times): (Vec<_>, Vec<_>) = all.into_iter().take(list.limit as usize).unzip();
-        Ok(DatedRecords { records, more, noncurrent_ms: TrailingField(is_dated.then_some(times)) })
+        Ok(DatedRecords { records, more, noncurrent_ms: TrailingField(Some(times)) })
     }
 
     /// Adds up a bucket's usage. The shards are not read at exactly the same time.
