@@ -3,10 +3,10 @@
 
 use super::IndexError;
 use super::apply::BATCH_SIZE;
+use super::deleted;
 use super::engine::KeySpace;
 use super::key::{self, ExpiryKey, ExpiryKind, Table};
-use super::record;
-use super::rows::{GroupRows, read};
+use super::rows::GroupRows;
 
 /// A batch ends with the row that brings it to this many pieces.
 pub const PIECES: usize = 2000;
@@ -39,22 +39,18 @@ pub fn pieces_of_expiry(rows: GroupRows<'_>, suffix: &[u8]) -> Result<usize, Ind
 }
 
 fn pieces_at(rows: GroupRows<'_>, suffix: &[u8]) -> Result<Option<usize>, IndexError> {
-    rows.get(suffix)?.map(|value| Ok(read(suffix, record::decode_object(&value))?.detail.pieces.len())).transpose()
+    Ok(rows.object_at(suffix)?.map(|object| object.detail.pieces.len()))
 }
 
 /// The time before which one command may forget up to `limit` deleted objects, at most `before_ms`; `None` if there are
 /// none. Objects that were deleted in the same millisecond cannot be separated.
 pub fn forget(rows: GroupRows<'_>, before_ms: u64, limit: usize) -> Result<Option<u64>, IndexError> {
-    let corrupt = || IndexError::Corrupt { table: Table::DeletedAt as u8 };
     let (mut end_ms, mut pieces) = (None, 0);
     let to = key::timed_from(Table::DeletedAt, before_ms);
     for row in rows.range(KeySpace::Records, &key::table(Table::DeletedAt), &to).take(limit.min(BATCH_SIZE)) {
-        let ExpiryKey { time_ms, bucket, what } = key::read_expiry(&row?.0).ok_or_else(corrupt)?;
-        let ExpiryKind::Version(name, seq) = what else { return Err(corrupt()) };
-        let suffix = key::deleted(bucket, &name, seq);
-        let value = rows.get(&suffix)?.ok_or(IndexError::Corrupt { table: Table::Deleted as u8 })?;
+        let (time_ms, object) = deleted::resolve_time_row(rows, &row?.0)?;
         end_ms = Some(time_ms + 1);
-        pieces += read(&suffix, record::decode_deleted(&value))?.1.detail.pieces.len();
+        pieces += object.detail.pieces.len();
         if pieces >= PIECES {
             break;
         }

@@ -171,14 +171,17 @@ pub fn crowding(shards: &[IndexReader], bytes: u64, limit: usize) -> Result<Opti
 
 /// The deletion time and the stored size of each retained object.
 fn oldest_first(rows: GroupRows<'_>) -> impl Iterator<Item = Result<(u64, u64), IndexError>> {
-    let corrupt = || IndexError::Corrupt { table: Table::DeletedAt as u8 };
-    let times = key::table(Table::DeletedAt);
-    rows.range(KeySpace::Records, &times, &behind(&times)).map(move |row| {
-        let ExpiryKey { time_ms, bucket, what } = key::read_expiry(&row?.0).ok_or_else(corrupt)?;
-        let ExpiryKind::Version(name, seq) = what else { return Err(corrupt()) };
-        let suffix = key::deleted(bucket, &name, seq);
-        let value = rows.get(&suffix)?.ok_or(IndexError::Corrupt { table: Table::Deleted as u8 })?;
-        let (_, object) = read(&suffix, record::decode_deleted(&value))?;
+    rows.under(&key::table(Table::DeletedAt)).map(move |row| {
+        let (time_ms, object) = resolve_time_row(rows, &row?.0)?;
         Ok((time_ms, apply::kept_len(&object)))
     })
+}
+
+/// The deletion time in a key of [`Table::DeletedAt`], and the retained object that the key names.
+pub fn resolve_time_row(rows: GroupRows<'_>, suffix: &[u8]) -> Result<(u64, Object), IndexError> {
+    let Some(ExpiryKey { time_ms, bucket, what: ExpiryKind::Version(name, seq) }) = key::read_expiry(suffix) else {
+        return Err(IndexError::Corrupt { table: Table::DeletedAt as u8 });
+    };
+    let object = rows.retained_at(&key::deleted(bucket, &name, seq))?;
+    Ok((time_ms, object.ok_or(IndexError::Corrupt { table: Table::Deleted as u8 })?))
 }

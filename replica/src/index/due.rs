@@ -5,7 +5,6 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::due::{Due, DueKind};
 use holdfast_wire::id::{ObjectKey, Seq, UploadId};
 use holdfast_wire::lifecycle::Lifecycle;
-use holdfast_wire::object::Object;
 
 use super::IndexError;
 use super::apply::due_of;
@@ -54,10 +53,6 @@ pub fn scheduled(
     }
 }
 
-fn object(rows: GroupRows<'_>, suffix: &[u8]) -> Result<Option<Object>, IndexError> {
-    rows.get(suffix)?.map(|value| read(suffix, record::decode_object(&value))).transpose()
-}
-
 /// The expiration that a version's row schedules, or `None` if the current rules and state no longer call for it.
 fn version(
     rows: GroupRows<'_>,
@@ -68,11 +63,11 @@ fn version(
     time_ms: u64,
 ) -> Result<Option<Due>, IndexError> {
     let bytes = key.as_str().as_bytes();
-    let current = object(rows, &key::object(bucket.id, bytes))?.filter(|object| object.summary.seq == seq);
+    let current = rows.object_at(&key::object(bucket.id, bytes))?.filter(|object| object.summary.seq == seq);
     let is_current = current.is_some();
     let Some(found) = (match current {
         Some(found) => Some(found),
-        None => object(rows, &key::version(bucket.id, bytes, seq))?,
+        None => rows.object_at(&key::version(bucket.id, bytes, seq))?,
     }) else {
         return Ok(None);
     };

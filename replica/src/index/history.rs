@@ -237,7 +237,7 @@ impl PlanPage {
         target: Option<Seq>,
         earlier: Option<ObjectAccess>,
     ) -> Result<(), IndexError> {
-        let current = object_at(rows, &key::object(bucket, key.as_str().as_bytes()))?;
+        let current = rows.object_at(&key::object(bucket, key.as_str().as_bytes()))?;
         let current_seq = current.as_ref().map(|object| object.summary.seq);
         if current_seq == target {
             return Ok(());
@@ -284,13 +284,8 @@ fn earlier_object(
     seq: Seq,
 ) -> Result<Option<Object>, IndexError> {
     let name = key.as_str().as_bytes();
-    let retained = key::deleted(bucket, name, seq);
-    match rows.get(&retained)? {
-        Some(value) => Ok(Some(read(&retained, record::decode_deleted(&value))?.1)),
-        None => Ok(object_at(rows, &key::version(bucket, name, seq))?.filter(|object| !object.summary.marker)),
+    match rows.retained_at(&key::deleted(bucket, name, seq))? {
+        Some(object) => Ok(Some(object)),
+        None => Ok(rows.object_at(&key::version(bucket, name, seq))?.filter(|object| !object.summary.marker)),
     }
-}
-
-fn object_at(rows: GroupRows<'_>, suffix: &[u8]) -> Result<Option<Object>, IndexError> {
-    rows.get(suffix)?.map(|value| read(suffix, record::decode_object(&value))).transpose()
 }

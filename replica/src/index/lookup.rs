@@ -11,8 +11,8 @@ use super::apply::BATCH_SIZE;
 use super::command::Command;
 use super::engine::KeySpace;
 use super::key::{self, ExpiryKey, ExpiryKind, Table};
-use super::rows::{GroupRow, GroupRows, read};
-use super::{Index, IndexError, record, versions};
+use super::rows::{GroupRow, GroupRows};
+use super::{Index, IndexError, versions};
 
 /// The rows of one key.
 #[derive(Clone, Debug)]
@@ -124,8 +124,8 @@ impl Index {
         match lookup.subject {
             Subject::Retained(seq) => {
                 let suffix = key::deleted(lookup.bucket, lookup.key.as_str().as_bytes(), seq);
-                let Some(value) = rows.get(&suffix)? else { return Ok(()) };
-                load_blobs(rows, &read(&suffix, record::decode_deleted(&value))?.1)
+                let Some(object) = rows.retained_at(&suffix)? else { return Ok(()) };
+                load_blobs(rows, &object)
             }
             Subject::LastChange => rows.get(&key::history::last_change(lookup.bucket, &lookup.key)).map(drop),
             Subject::Current | Subject::Version(_) | Subject::Expiring(_) => self.load_versions(rows, lookup),
@@ -140,9 +140,7 @@ impl Index {
             rows.get(&key::history::last_change(bucket.id, &lookup.key))?;
         }
 
-        let suffix = key::object(bucket.id, name);
-        let current = rows.get(&suffix)?.map(|value| read(&suffix, record::decode_object(&value))).transpose()?;
-        let current = current.map(|object| object.summary);
+        let current = rows.object_at(&key::object(bucket.id, name))?.map(|object| object.summary);
         let null = || match &current {
             Some(summary) if !summary.versioned => Ok(Some(summary.seq)),
             _ => rows.record::<Seq>(&key::null(bucket.id, name)),

@@ -21,8 +21,8 @@ use super::engine::{EngineView, KeySpace};
 use super::key::{self, PREFIX, Table};
 use super::page::{self, UploadPage};
 use super::read_record::{ReadRecord, RecordCache};
-use super::record::{self, ApplyProgress, Lineage, QuotaAllowance, ShardRecord};
-use super::rows::{GroupRows, StoredBuckets, read};
+use super::record::{ApplyProgress, Lineage, QuotaAllowance, ShardRecord};
+use super::rows::{GroupRows, StoredBuckets};
 use super::versions;
 
 /// One group's state when the reader was created. An object's inline body stays readable for the reader's lifetime.
@@ -66,8 +66,7 @@ impl IndexReader {
 
     /// The current object of a key.
     pub fn object(&self, bucket: BucketId, key: &ObjectKey) -> Result<Option<Object>, IndexError> {
-        let suffix = key::object(bucket, key.as_str().as_bytes());
-        self.rows().get(&suffix)?.map(|value| read(&suffix, record::decode_object(&value))).transpose()
+        self.rows().object_at(&key::object(bucket, key.as_str().as_bytes()))
     }
 
     /// Finds the version that a read requests, or the reason why there is none.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::BucketId;
+use holdfast_wire::object::Object;
 use serde::de::DeserializeOwned;
 
 use super::IndexError;
@@ -57,6 +58,16 @@ impl<'a> GroupRows<'a> {
     /// Reads and decodes a record.
     pub fn record<T: DeserializeOwned>(&self, suffix: &[u8]) -> Result<Option<T>, IndexError> {
         self.get(suffix)?.map(|value| read(suffix, record::decode(&value))).transpose()
+    }
+
+    /// Reads a current object or a noncurrent version.
+    pub fn object_at(&self, suffix: &[u8]) -> Result<Option<Object>, IndexError> {
+        self.get(suffix)?.map(|value| read(suffix, record::decode_object(&value))).transpose()
+    }
+
+    /// Reads a deleted object that is retained.
+    pub fn retained_at(&self, suffix: &[u8]) -> Result<Option<Object>, IndexError> {
+        self.get(suffix)?.map(|value| Ok(read(suffix, record::decode_deleted(&value))?.1)).transpose()
     }
 
     /// Reads an inline body.

@@ -37,8 +37,7 @@ pub fn find(
         };
         if found.is_none() && get.includes_retained() {
             let suffix = key::deleted(get.bucket, bytes, seq);
-            let row = rows.get(&suffix)?.map(|value| read(&suffix, record::decode_deleted(&value))).transpose()?;
-            let retained = row.map(|(_, object)| object).filter(|object| !object.summary.versioned);
+            let retained = rows.retained_at(&suffix)?.filter(|object| !object.summary.versioned);
             return Ok(retained.map(ReadRecord::new).ok_or(NotRead::NoSuchKey));
         }
         return Ok(found.ok_or(NotRead::NoSuchKey));
@@ -80,7 +79,7 @@ pub fn noncurrent(
     id: VersionId,
 ) -> Result<Option<Object>, IndexError> {
     let Some(seq) = seq_of(rows, bucket, key, id)? else { return Ok(None) };
-    Ok(object(rows, &key::version(bucket, key, seq))?.filter(|object| object.summary.version() == id))
+    Ok(rows.object_at(&key::version(bucket, key, seq))?.filter(|object| object.summary.version() == id))
 }
 
 /// The sequence number under which a noncurrent version with this ID would be stored.
@@ -93,7 +92,7 @@ fn seq_of(rows: GroupRows<'_>, bucket: BucketId, key: &[u8], id: VersionId) -> R
 
 /// The newest version of a key, which may be a delete marker.
 pub fn newest(rows: GroupRows<'_>, bucket: BucketId, key: &[u8]) -> Result<Option<Object>, IndexError> {
-    if let Some(current) = object(rows, &key::object(bucket, key))? {
+    if let Some(current) = rows.object_at(&key::object(bucket, key))? {
         return Ok(Some(current));
     }
     let marker = rows.under(&key::versions_of(bucket, key)).next().transpose()?;
@@ -102,8 +101,8 @@ pub fn newest(rows: GroupRows<'_>, bucket: BucketId, key: &[u8]) -> Result<Optio
 
 /// The version with this sequence number, whether or not it is current.
 pub fn by_seq(rows: GroupRows<'_>, bucket: BucketId, key: &[u8], seq: Seq) -> Result<Option<Object>, IndexError> {
-    match object(rows, &key::object(bucket, key))?.filter(|current| current.summary.seq == seq) {
-        None => object(rows, &key::version(bucket, key, seq)),
+    match rows.object_at(&key::object(bucket, key))?.filter(|current| current.summary.seq == seq) {
+        None => rows.object_at(&key::version(bucket, key, seq)),
         current => Ok(current),
     }
 }
@@ -113,10 +112,6 @@ pub fn before(rows: GroupRows<'_>, bucket: BucketId, key: &[u8], seq: Seq) -> Re
     let (from, to) = (just_behind(key::version(bucket, key, seq)), behind(&key::versions_of(bucket, key)));
     let row = rows.range(KeySpace::Records, &from, &to).next().transpose()?;
     row.map(|(suffix, value)| read(&suffix, record::decode_object(&value))).transpose()
-}
-
-fn object(rows: GroupRows<'_>, suffix: &[u8]) -> Result<Option<Object>, IndexError> {
-    rows.get(suffix)?.map(|value| read(suffix, record::decode_object(&value))).transpose()
 }
 
 /// Lists a page of versions. A limit of 0 returns an empty page that is not truncated.
@@ -267,7 +262,7 @@ impl<'a> MergedVersions<'a> {
 }
 
 fn seq_of_null(rows: GroupRows<'_>, bucket: BucketId, key: &[u8]) -> Result<Option<Seq>, IndexError> {
-    if let Some(current) = object(rows, &key::object(bucket, key))?
+    if let Some(current) = rows.object_at(&key::object(bucket, key))?
         && !current.summary.versioned
     {
         return Ok(Some(current.summary.seq));
