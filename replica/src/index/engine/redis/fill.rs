@@ -15,7 +15,8 @@ impl RedisShared {
     /// Keeps the rows if they match the stamp and are not older than the dump. Otherwise rebuilds them from the dump.
     pub(super) fn find_or_fill(&self, head: DumpHeader) -> Result<(), EngineError> {
         let mut writer = self.writer.lock();
-        let found = self.read_stamps(&mut writer)?;
+        let mut ask = |connection: &mut Connection| self.query_stamps(connection);
+        let found = self.link.insist(&mut writer.connection, &mut ask)?;
         match self.verify_stored_index(&mut writer, head, &found)? {
             Ok(stamp) => writer.stamp = stamp,
             Err(reason) => {
@@ -34,17 +35,6 @@ impl RedisShared {
         self.batch(&mut writer, Vec::new(), renewed)?;
         self.undo.lock().arrive(writer.stamp.number, Vec::new());
         Ok(())
-    }
-
-    /// Reads the stamps in the set and the number of members.
-    fn read_stamps(&self, writer: &mut RedisWriter) -> Result<(SetMembers, i64), EngineError> {
-        let mut ask = |connection: &mut Connection| -> RedisResult<(SetMembers, i64)> {
-            let mut both = pipe();
-            both.cmd("ZRANGEBYLEX").arg(&self.set).arg(layout::STAMP.0).arg(layout::STAMP.1).arg("LIMIT").arg(0).arg(2);
-            both.cmd("ZCARD").arg(&self.set);
-            both.query(connection)
-        };
-        Ok(self.link.insist(&mut writer.connection, &mut ask)?)
     }
 
     /// Checks that the set is this data directory's complete index. Returns its stamp, or the reason why it is not.

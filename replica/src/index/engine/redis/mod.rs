@@ -324,13 +324,16 @@ impl RedisShared {
         }
     }
 
+    /// Reads the stamps in the set and the number of members.
+    fn query_stamps(&self, connection: &mut Connection) -> RedisResult<(SetMembers, i64)> {
+        let mut both = pipe();
+        both.cmd("ZRANGEBYLEX").arg(&self.set).arg(layout::STAMP.0).arg(layout::STAMP.1).arg("LIMIT").arg(0).arg(2);
+        both.cmd("ZCARD").arg(&self.set);
+        both.query(connection)
+    }
+
     fn look(&self, writer: &mut RedisWriter) {
-        let mut ask = |connection: &mut Connection| -> RedisResult<(SetMembers, i64)> {
-            let mut both = pipe();
-            both.cmd("ZRANGEBYLEX").arg(&self.set).arg(layout::STAMP.0).arg(layout::STAMP.1).arg("LIMIT").arg(0).arg(2);
-            both.cmd("ZCARD").arg(&self.set);
-            both.query(connection)
-        };
+        let mut ask = |connection: &mut Connection| self.query_stamps(connection);
         let stamp = writer.stamp;
         if let Ok((stamps, members)) = self.link.attempt(&mut writer.connection, &mut ask)
             && (stamps != [stamp.encode()] || members != stamp.rows as i64 + 1)
