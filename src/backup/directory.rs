@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
-use holdfast_replica::file::{DirEntry, File, Files, Lane, OpenMode};
+use holdfast_replica::file::{self, DirEntry, File, Files, Lane, OpenMode};
 use holdfast_wire::seam::{Random, Seams};
 
 use super::store::{BackupStore, BackupStoreError, BackupWriter};
@@ -139,10 +139,7 @@ impl BackupStore for DirectoryStore {
     async fn remove(&self, name: &str) -> Result<(), BackupStoreError> {
         let path = self.root.join(name);
         let (files, of) = (self.files.clone(), path.clone());
-        match self.lane.run(move || files.remove_file(&of)).await {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            done => done.map_err(failed(&path)),
-        }
+        self.lane.run(move || file::remove(&*files, &of)).await.map_err(failed(&path))
     }
 
     async fn peek(&self, name: &str, range: Range<u64>) -> Result<Option<Vec<u8>>, BackupStoreError> {

@@ -7,7 +7,8 @@ use holdfast_wire::id::{BlobId, GroupId};
 use super::error::{BlobError, write_error};
 use super::names::{is_prefix, is_stored};
 use super::pins::DeletionGuard;
-use super::store::{BlobStore, BlobStoreShared, absent_is_fine};
+use super::store::{BlobStore, BlobStoreShared};
+use crate::file;
 
 /// How many files are deleted before other work gets a turn on the lane.
 const BATCH: usize = 100;
@@ -86,7 +87,7 @@ impl BlobStore {
         let shared = self.0.clone();
         let remove = move |id| {
             shared.set_aside_if_leased(group, id);
-            let removed = absent_is_fine(shared.files.remove_file(&shared.path(group, id)));
+            let removed = file::remove(&*shared.files, &shared.path(group, id));
             shared.damaged.lock().remove(&(group, id));
             removed
         };
@@ -119,7 +120,7 @@ impl BlobStore {
     /// Lists each directory once. A file that arrives later makes it fail with `DirectoryNotEmpty`.
     async fn delete_tree(&self, group: GroupId) -> io::Result<()> {
         let shared = self.0.clone();
-        let names = self.0.writing.run(move || shared.names(&shared.group_dir(group))).await?;
+        let names = self.0.writing.run(move || file::names(&*shared.files, &shared.group_dir(group))).await?;
         let (prefixes, foreign): (Vec<_>, Vec<_>) = names.into_iter().partition(|name| is_prefix(name));
         let mut deletion = DirectoryDeletion { prefixes, files: None, foreign };
 
@@ -155,7 +156,7 @@ impl BlobStoreShared {
                 Some(files) => files,
                 None => {
                     let (own, others): (Vec<_>, Vec<_>) =
-                        self.names(&path)?.into_iter().partition(|name| is_stored(&prefix, name));
+                        file::names(&*self.files, &path)?.into_iter().partition(|name| is_stored(&prefix, name));
                     deletion.foreign.extend(others.first().map(|name| format!("{prefix}/{name}")));
                     own
                 }
@@ -165,7 +166,7 @@ impl BlobStoreShared {
                 if let Ok(id) = name.parse() {
                     self.set_aside_if_leased(group, id);
                 }
-                absent_is_fine(self.files.remove_file(&path.join(name)))?;
+                file::remove(&*self.files, &path.join(name))?;
                 removed += 1;
             }
             if !files.is_empty() {
@@ -173,14 +174,14 @@ impl BlobStoreShared {
             }
 
             if !deletion.foreign.iter().any(|name| name.starts_with(&format!("{prefix}/"))) {
-                absent_is_fine(self.files.remove_dir(&path))?;
+                file::if_exists(self.files.remove_dir(&path))?;
             }
             deletion.prefixes.pop();
         }
 
         match deletion.foreign.first() {
             Some(name) => tracing::warn!(dir = %dir.display(), name, "kept a directory that has a foreign file"),
-            None => absent_is_fine(self.files.remove_dir(&dir))?,
+            None => file::if_exists(self.files.remove_dir(&dir)).map(drop)?,
         }
         self.directories.lock().remove(&group);
         self.sync_dir(&self.dir)?;

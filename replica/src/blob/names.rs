@@ -6,7 +6,7 @@ use holdfast_wire::id::{BlobId, GroupId};
 
 use super::error::BlobError;
 use super::store::{BlobStore, BlobStoreShared};
-use crate::file::FileStat;
+use crate::file::{self, FileStat};
 
 /// How many files are looked up before other work gets a turn on the lane.
 const BATCH: usize = 32;
@@ -15,7 +15,7 @@ impl BlobStore {
     /// The blobs in `group`'s own directory whose IDs begin with the byte `prefix`.
     pub async fn names(&self, group: GroupId, prefix: u8) -> Result<Vec<BlobId>, BlobError> {
         let shared = self.0.clone();
-        let list = move || shared.names(&shared.group_dir(group).join(format!("{prefix:02x}")));
+        let list = move || file::names(&*shared.files, &shared.group_dir(group).join(format!("{prefix:02x}")));
         let names =
             self.0.reading.run(list).await.map_err(|source| BlobError::Io { doing: "listing blobs", source })?;
         Ok(names.iter().filter_map(|name| name.parse().ok()).collect())
@@ -72,19 +72,8 @@ impl BlobStore {
 }
 
 impl BlobStoreShared {
-    /// The names in a directory, which need not exist.
-    pub fn names(&self, dir: &std::path::Path) -> io::Result<Vec<String>> {
-        match self.files.names(dir) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
-            names => names,
-        }
-    }
-
     fn stat(&self, directory: GroupId, id: BlobId) -> io::Result<Option<FileStat>> {
-        match self.files.stat(&self.path(directory, id)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            found => found.map(Some),
-        }
+        file::if_exists(self.files.stat(&self.path(directory, id)))
     }
 }
 

@@ -11,8 +11,9 @@ use holdfast_wire::id::{BlobId, GroupId};
 use parking_lot::Mutex;
 
 use super::error::{BlobError, write_error};
-use super::store::{BlobStore, BlobStoreShared, absent_is_fine};
+use super::store::{BlobStore, BlobStoreShared};
 use super::stored::StoredBlob;
+use crate::file;
 
 /// How many files are removed before other work gets a turn on the lane.
 const BATCH: usize = 100;
@@ -49,7 +50,7 @@ impl BlobStore {
             let remove = move || -> io::Result<()> {
                 for (id, file) in batch {
                     // A file that cannot be removed is left to the next start, so that it holds up no others.
-                    let removed = absent_is_fine(shared.files.remove_file(&file.path));
+                    let removed = file::remove(&*shared.files, &file.path);
                     shared.set_aside.0.lock().remove(&id);
                     removed?;
                 }

@@ -16,10 +16,10 @@ use tokio::time::Instant;
 use super::buffer::{BufferBatch, RUN};
 use super::error::{BlobError, write_error};
 use super::stats::count;
-use super::store::{BlobStoreShared, absent_is_fine};
+use super::store::BlobStoreShared;
 use super::stored::BlobForm;
 use super::{format, fragment};
-use crate::file::{ALIGNED, File, OpenMode, check_in_place, is_full};
+use crate::file::{self, ALIGNED, File, OpenMode, check_in_place, is_full};
 
 /// The minimum size of a direct write.
 pub(super) const DIRECT_FROM: usize = 128 << 10;
@@ -300,7 +300,7 @@ impl Drop for StagedFile {
         let (files, part) = (self.shared.files.clone(), std::mem::take(&mut self.part));
         self.shared.writing.detach(move || {
             drop(file);
-            if let Err(error) = absent_is_fine(files.remove_file(&part)) {
+            if let Err(error) = file::remove(&*files, &part) {
                 tracing::warn!(%error, part = %part.display(), "failed to remove a staged blob");
             }
         });

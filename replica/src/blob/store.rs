@@ -38,7 +38,7 @@ use super::set_aside::SetAsideFiles;
 use super::staged::{self, StagingPurpose};
 use super::stats::{BlobStats, Counters, count};
 use super::writer::BlobWriter;
-use crate::file::{File, Files, NodeSpace, OpenMode};
+use crate::file::{File, Files, NodeSpace, OpenMode, if_exists};
 
 /// The blob store's settings.
 #[derive(Clone, Copy, Debug)]
@@ -364,10 +364,7 @@ impl BlobStoreShared {
     }
 
     fn file_in(&self, directory: GroupId, id: BlobId) -> io::Result<Option<Arc<dyn File>>> {
-        match self.files.try_open(&self.path(directory, id), OpenMode::Read) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            opened => opened.map(Some),
-        }
+        if_exists(self.files.try_open(&self.path(directory, id), OpenMode::Read))
     }
 
     /// The file of a blob, if it is here.
@@ -455,12 +452,5 @@ impl BlobStoreShared {
             self.note_damage(group, id, source);
         }
         error
-    }
-}
-
-pub(super) fn absent_is_fine(result: io::Result<()>) -> io::Result<()> {
-    match result {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        result => result,
     }
 }

@@ -320,19 +320,25 @@ pub fn is_gone(files: &dyn Files, path: &Path) -> bool {
     files.stat(path).map_or_else(|error| error.kind() == io::ErrorKind::NotFound, |file| file.len == 0)
 }
 
+/// Turns the result of an operation on a path that does not exist into `None`.
+pub fn if_exists<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
+    }
+}
+
 /// Removes the file at `path`, if there is one.
 pub fn remove(files: &dyn Files, path: &Path) -> io::Result<()> {
-    match files.remove_file(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        removed => removed,
-    }
+    if_exists(files.remove_file(path)).map(drop)
 }
 
 /// The whole file at `path`, or `None` if there is none.
 pub fn read(files: &dyn Files, path: &Path) -> io::Result<Option<Vec<u8>>> {
-    match files.read_whole(path) {
-        Ok(bytes) => Ok(Some(bytes)),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(error),
-    }
+    if_exists(files.read_whole(path))
+}
+
+/// The names in a directory, which need not exist.
+pub fn names(files: &dyn Files, dir: &Path) -> io::Result<Vec<String>> {
+    if_exists(files.names(dir)).map(Option::unwrap_or_default)
 }

@@ -7,8 +7,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::segment;
-use crate::file::{Files, OpenMode};
+use crate::file::{self, Files, OpenMode};
 
 const PREFIX: &str = "newest-";
 
@@ -18,7 +17,7 @@ pub fn path(dir: &Path, generation: u64) -> PathBuf {
 
 /// The recorded generation, if there is one.
 pub fn read(files: &dyn Files, dir: &Path) -> io::Result<Option<u64>> {
-    let names = segment::names(files, dir)?;
+    let names = file::names(files, dir)?;
     Ok(names.iter().filter_map(|name| u64::from_str_radix(name.strip_prefix(PREFIX)?, 16).ok()).max())
 }
 

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::record::{BLOCK, Mask};
-use crate::file::{ALIGNED, File, Files, OpenMode};
+use crate::file::{self, ALIGNED, File, Files, OpenMode};
 
 /// Zeros are written and synced in steps of this many bytes, so that preallocating a segment never delays the log's own
 /// fdatasync for long.
@@ -37,17 +37,9 @@ pub fn generation(name: &str) -> Option<u64> {
     (digits.len() == 16).then(|| u64::from_str_radix(digits, 16).ok()).flatten().filter(|generation| *generation > 0)
 }
 
-/// The names in the log's directory, which may be missing.
-pub fn names(files: &dyn Files, dir: &Path) -> io::Result<Vec<String>> {
-    match files.names(dir) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
-        names => names,
-    }
-}
-
 /// The generations of the segments in `dir`, oldest first.
 pub fn generations(files: &dyn Files, dir: &Path) -> io::Result<Vec<u64>> {
-    let mut generations: Vec<u64> = names(files, dir)?.iter().filter_map(|name| generation(name)).collect();
+    let mut generations: Vec<u64> = file::names(files, dir)?.iter().filter_map(|name| generation(name)).collect();
     generations.sort_unstable();
     Ok(generations)
 }

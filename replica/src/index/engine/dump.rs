@@ -6,7 +6,6 @@
 //! end     0 u32 LE | rows u64 LE | xxh3_64 of the header, all frame checksums and the row count, u64 LE
 //! ```
 
-use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -14,7 +13,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 use super::{Durability, Engine, EngineError, EngineView, KeySpace, Mutation};
-use crate::file::{File, Files, OpenMode};
+use crate::file::{self, File, Files, OpenMode};
 use crate::index::chunk;
 
 const MAGIC: &[u8; 8] = b"HFDUMP\0\x01";
@@ -51,10 +50,7 @@ pub fn write(
     sound: &dyn Fn() -> Result<(), EngineError>,
 ) -> Result<u64, EngineError> {
     let beside = path.with_extension("new");
-    match files.remove_file(&beside) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error.into()),
-        _ => {}
-    }
+    file::remove(files, &beside)?;
     let file = files.open(&beside, OpenMode::Create)?;
     let mut out = DumpWriter { file, at: 0, sums: Xxh3::new(), rows: 0 };
     let written = out.all(head, view).and_then(|()| {
@@ -125,11 +121,7 @@ impl DumpWriter {
 
 /// Reads the header of the dump at `path`. Returns `None` if the file does not exist.
 pub fn head(files: &dyn Files, path: &Path) -> Result<Option<DumpHeader>, EngineError> {
-    let file = match files.open(path, OpenMode::Read) {
-        Ok(file) => file,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(error.into()),
-    };
+    let Some(file) = file::if_exists(files.open(path, OpenMode::Read))? else { return Ok(None) };
     read_head(&*file, path).map(Some)
 }
 

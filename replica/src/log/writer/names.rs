@@ -41,11 +41,8 @@ impl NamedFile {
 
     /// `None` if there is no such file.
     pub fn open(files: &dyn Files, path: PathBuf) -> io::Result<Option<Self>> {
-        match files.open(&path, OpenMode::Read) {
-            Ok(file) => Ok(Some(Self { len: file.len()?, file, path })),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            Err(error) => Err(error),
-        }
+        let Some(file) = file::if_exists(files.open(&path, OpenMode::Read))? else { return Ok(None) };
+        Ok(Some(Self { len: file.len()?, file, path }))
     }
 
     fn check(&self) -> io::Result<()> {

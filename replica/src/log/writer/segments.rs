@@ -7,7 +7,7 @@ use futures::FutureExt;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{AMPLE_SPARES, FULL, LogWriter, SPARES, SegmentJob};
-use crate::file::is_full;
+use crate::file::{self, is_full};
 use crate::log::record::{SMALL_RECORD, SegmentStart, VERSION, padded};
 use crate::log::segment::Segment;
 use crate::log::{LiveSegment, LogSpace, preallocate};
@@ -111,10 +111,7 @@ impl LogWriter {
                 let work = move || freed.recycle(&*shared.files, &shared.dir, generation, salt).map(Some);
                 Box::pin(async move { lane.run(work).await })
             } else {
-                let work = move || match shared.files.remove_file(&freed.path) {
-                    Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-                    _ => Ok(None),
-                };
+                let work = move || file::remove(&*shared.files, &freed.path).map(|()| None);
                 Box::pin(async move { lane.run(work).await })
             }
         } else if !self.may_keep(self.spares.len())

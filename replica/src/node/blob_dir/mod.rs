@@ -268,10 +268,7 @@ fn check_empty(files: &dyn Files, blobs: &Path) -> Result<(), BlobDirError> {
 
 /// `None` if the directory does not exist.
 fn entries(files: &dyn Files, dir: &Path) -> Result<Option<Vec<file::DirEntry>>, BlobDirError> {
-    match files.read_dir(dir) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        entries => entries.map(Some).map_err(failed(dir)),
-    }
+    file::if_exists(files.read_dir(dir)).map_err(failed(dir))
 }
 
 pub(super) fn read(files: &dyn Files, side: PairSide, dir: &Path) -> Result<Option<Marker>, BlobDirError> {
