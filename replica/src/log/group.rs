@@ -7,7 +7,7 @@ use holdfast_wire::id::GroupId;
 use tokio::sync::oneshot;
 
 use super::group_state::{DurableListener, LogGroup};
-use super::memory::InMemoryLog;
+use super::memory::{InMemoryLog, PlannedRead};
 use super::queue::{DurableCallback, Op, OpKind};
 use super::read::ReadSource;
 use super::record::{BODY_MAX, ENTRY_HEAD, HEADER};
@@ -142,47 +142,39 @@ impl GroupLog {
     /// one. Blocks on file I/O unless [`is_cached`](Self::is_cached), and fails if a segment is corrupt or the
     /// group has been removed.
     pub fn read(&self, from: u64, to: u64, max_bytes: Option<usize>) -> io::Result<Vec<LogEntry>> {
-        loop {
-            let (planned, seen) = {
-                let memory = self.group.memory.lock();
-                if memory.forgotten {
-                    return Err(removed());
-                }
-                (memory.plan(from, to, max_bytes.unwrap_or(usize::MAX)), (memory.range().0, memory.truncations()))
-            };
-            let fetched = read::fetch(planned, &self.owner.shared, ReadSource::OpenFile);
-            let error = match fetched {
-                Ok(entries) => return Ok(entries),
-                Err(error) => error,
-            };
-            // If entries were removed in the meantime, their segment may be gone, so retry.
-            let memory = self.group.memory.lock();
-            if (memory.range().0, memory.truncations()) == seen {
-                return Err(error);
+        self.fetch(ReadSource::OpenFile, |memory| {
+            if memory.forgotten {
+                return Err(removed());
             }
-        }
+            Ok(memory.plan(from, to, max_bytes.unwrap_or(usize::MAX)))
+        })
     }
 
     /// Reads entries from `from` on from the device, bypassing all caches, up to `max_bytes` of payload but at least
     /// one. Returns `None` if there are none. Blocks, and fails like [`read`](Self::read).
     pub fn reread(&self, from: u64, max_bytes: usize) -> io::Result<Option<RereadEntries>> {
+        let entries = self.fetch(ReadSource::Device, |memory| Ok(memory.plan_stored(from, max_bytes)))?;
+        let bytes = entries.iter().map(|entry| entry.payload.len() as u64).sum();
+        let count = entries.len() as u64;
+        Ok(entries.last().map(|last| RereadEntries { next: last.position.index + 1, count, bytes }))
+    }
+
+    /// Reads the entries that `plan` selects. The memory is not locked during the file I/O.
+    fn fetch(
+        &self,
+        source: ReadSource,
+        plan: impl Fn(&InMemoryLog) -> io::Result<Vec<PlannedRead>>,
+    ) -> io::Result<Vec<LogEntry>> {
         loop {
             let (planned, seen) = {
                 let memory = self.group.memory.lock();
-                (memory.plan_stored(from, max_bytes), (memory.range().0, memory.truncations()))
+                (plan(&memory)?, (memory.range().0, memory.truncations()))
             };
-            let error = match read::fetch(planned, &self.owner.shared, ReadSource::Device) {
-                Ok(entries) => {
-                    let bytes = entries.iter().map(|entry| entry.payload.len() as u64).sum();
-                    let count = entries.len() as u64;
-                    return Ok(entries.last().map(|last| RereadEntries {
-                        next: last.position.index + 1,
-                        count,
-                        bytes,
-                    }));
-                }
+            let error = match read::fetch(planned, &self.owner.shared, source) {
+                Ok(entries) => return Ok(entries),
                 Err(error) => error,
             };
+            // If entries were removed in the meantime, their segment may be gone, so retry.
             let memory = self.group.memory.lock();
             if (memory.range().0, memory.truncations()) == seen {
                 return Err(error);
