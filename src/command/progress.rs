@@ -7,27 +7,22 @@ use tokio::time::Instant;
 
 /// A progress bar for a number of bytes. It is drawn only if stderr is a terminal.
 pub fn bar(what: &'static str, bytes: u64) -> ProgressBar {
-    let bar = ProgressBar::new(bytes).with_message(what);
-    let form = "{msg:10} {bar:30} {bytes}/{total_bytes} {bytes_per_sec} {eta}";
-    bar.set_style(ProgressStyle::with_template(form).expect("the template is constant"));
-    bar.enable_steady_tick(Duration::from_millis(250));
-    bar
+    start(ProgressBar::new(bytes), what, "{msg:10} {bar:30} {bytes}/{total_bytes} {bytes_per_sec} {eta}")
 }
 
 /// A progress bar for a number of steps.
 pub fn steps(what: &'static str, count: u64) -> ProgressBar {
-    let bar = ProgressBar::new(count).with_message(what);
-    let form = "{msg:10} {bar:30} {pos}/{len} {elapsed}";
-    bar.set_style(ProgressStyle::with_template(form).expect("the template is constant"));
-    bar.enable_steady_tick(Duration::from_millis(250));
-    bar
+    start(ProgressBar::new(count), what, "{msg:10} {bar:30} {pos}/{len} {elapsed}")
 }
 
 /// A progress indicator for an unknown number of bytes.
 pub fn counter(what: &'static str) -> ProgressBar {
-    let bar = ProgressBar::no_length().with_message(what);
-    let form = "{msg:10} {spinner} {bytes} {bytes_per_sec}";
-    bar.set_style(ProgressStyle::with_template(form).expect("the template is constant"));
+    start(ProgressBar::no_length(), what, "{msg:10} {spinner} {bytes} {bytes_per_sec}")
+}
+
+fn start(bar: ProgressBar, what: &'static str, template: &'static str) -> ProgressBar {
+    let bar = bar.with_message(what);
+    bar.set_style(ProgressStyle::with_template(template).expect("the template is constant"));
     bar.enable_steady_tick(Duration::from_millis(250));
     bar
 }
