@@ -107,7 +107,7 @@ pub fn principal<'a>(request: &Request<'a>) -> Result<Principal<'a>, ActionError
 pub fn check_unused(request: &Request<'_>, now: &Identities) -> Result<(), ActionError> {
     let entity = Entity::for_change(request, now, request.kind)?;
     // The next sign-in would create such a user again, even if an operator had disabled it.
-    if entity.is_of_directory(now) {
+    if identity::is_of_directory(now, entity.kind, &entity.name) {
         return Err(entity.unmodifiable("it comes from the LDAP directory; remove it with the holdfast command"));
     }
     let (kind, name) = (entity.kind, entity.name.as_str());

@@ -1,6 +1,5 @@
 //! A user, group, role or managed policy as IAM shows it.
 
-use holdfast_gateway_iam::ldap;
 use holdfast_gateway_iam::policy::principal::{ACCOUNT, entity_arn};
 use holdfast_gateway_iam::records;
 use holdfast_gateway_iam::records::details::{Details, PolicyVersions};
@@ -75,15 +74,6 @@ impl Entity {
             _ => return Ok(()),
         };
         Err(self.unmodifiable(why))
-    }
-
-    /// Whether it is a user from the LDAP directory, or a group that is mapped to one of the directory's groups.
-    pub fn is_of_directory(&self, now: &Identities) -> bool {
-        match self.kind {
-            EntityKind::User => ldap::is_directory_user(now, &self.name),
-            EntityKind::Group => ldap::is_mapped_group(now, &self.name),
-            _ => false,
-        }
     }
 
     pub fn unmodifiable(&self, why: &'static str) -> ActionError {

@@ -10,7 +10,8 @@ use holdfast_gateway_iam::records;
 use holdfast_wire::identity::{EntityKind, Identities, IdentityChange};
 use serde_json::{Map, Value, json};
 
-use super::{ldap, managed};
+use super::managed;
+use crate::resource::identity;
 use crate::resource::policy::document::{from_text, list};
 
 pub const PREDEFINED: [&str; 5] = ["consoleAdmin", "diagnostics", "readonly", "readwrite", "writeonly"];
@@ -36,7 +37,7 @@ pub enum Audience {
 
 impl Audience {
     pub fn of(now: &Identities, kind: EntityKind, name: &str) -> Self {
-        if ldap::is_of_directory(now, kind, name) { Self::Directory } else { Self::Local }
+        if identity::is_of_directory(now, kind, name) { Self::Directory } else { Self::Local }
     }
 }
 

@@ -106,7 +106,7 @@ pub async fn list_keys(call: &Call<'_>) -> Reply {
 
 /// Whether the directory decides who has this policy.
 pub fn holds(now: &Identities, policy: &str) -> bool {
-    now.holders_of(policy).any(|(kind, name)| is_of_directory(now, kind, name))
+    now.holders_of(policy).any(|(kind, name)| identity::is_of_directory(now, kind, name))
 }
 
 impl LdapGroup {
@@ -168,15 +168,6 @@ fn stored_user(now: &Identities, name: &str) -> Result<String, AdminError> {
 
 fn no_such_user(name: &str) -> AdminError {
     AdminError::NoSuch { kind: EntityKind::User, name: name.to_owned() }
-}
-
-/// Whether it is a directory user or a mapped group.
-pub fn is_of_directory(now: &Identities, kind: EntityKind, name: &str) -> bool {
-    match kind {
-        EntityKind::User => ldap::is_directory_user(now, name),
-        EntityKind::Group => ldap::is_mapped_group(now, name),
-        _ => false,
-    }
 }
 
 /// The DN for a list, which omits the users and groups whose records are unreadable.

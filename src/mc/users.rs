@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 
 use super::call::{self, Call, Reply};
 use super::error::McError;
-use super::{ldap, managed};
+use super::managed;
 use crate::admin::AdminError;
 use crate::resource::identity;
 use crate::resource::key::{self, KeyUpdate};
@@ -32,7 +32,7 @@ pub async fn add(call: &Call<'_>) -> Reply {
         if admin.root() == Some(&name) || now.keys.get(&name).is_some_and(|key| key.user != name) {
             return Err(AdminError::Exists { kind: EntityKind::Key, name: name.clone() });
         }
-        if ldap::is_of_directory(now, EntityKind::User, &name) {
+        if identity::is_of_directory(now, EntityKind::User, &name) {
             return Err(AdminError::Exists { kind: EntityKind::User, name: name.clone() });
         }
         let (mut changes, policies) = match now.users.contains_key(&name) {

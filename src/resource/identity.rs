@@ -91,6 +91,15 @@ pub fn unless_same<T: PartialEq>(
     if known == Some(&requested) { Vec::new() } else { vec![change(requested)] }
 }
 
+/// Whether `name` is a user from the LDAP directory, or a group that is mapped to one of the directory's groups.
+pub fn is_of_directory(now: &Identities, kind: EntityKind, name: &str) -> bool {
+    match kind {
+        EntityKind::User => ldap::is_directory_user(now, name),
+        EntityKind::Group => ldap::is_mapped_group(now, name),
+        _ => false,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
