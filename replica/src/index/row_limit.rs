@@ -62,6 +62,7 @@ impl Index {
                 }
 
                 // A gateway of 0.3.0 would report a withheld key as a version that does not exist.
+                holdfast_wire::needed_for_protocol!(5);
                 if self.format() < HISTORY_DETAIL_FORMAT {
                     return Ok(!excess.is_empty());
                 }
