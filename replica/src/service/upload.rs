@@ -163,13 +163,7 @@ fn followers(handler: &Handler, group: &RaftGroup, sets: &[BTreeSet<u64>]) -> Ve
     let mut newcomers = next.iter().filter(|node| !voters.contains(node));
     let near = newcomers.all(|node| status(node).is_some_and(|status| keeps_up(&status, group.applied())));
     let learners = next.iter().filter(|node| !voters.contains(node) && status(node).is_some());
-    // For `needs_hash`.
-    holdfast_wire::needed_for_protocol!(5);
-    let part = |node: &NodeId| FollowerRole {
-        votes: voters.contains(node),
-        awaited: near && next.contains(node),
-        needs_hash: !handler.member.peer(*node).is_some_and(|peer| peer.takes_unhashed),
-    };
+    let part = |node: &NodeId| FollowerRole { votes: voters.contains(node), awaited: near && next.contains(node) };
     let living = voters.iter().chain(learners).filter(|node| handler.member.peer(**node).is_some());
     let follower = |node: &NodeId| {
         let replica = RemoteReplica::new(handler.member.client().clone(), handler.member.peers().target(*node)?);

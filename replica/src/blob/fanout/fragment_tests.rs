@@ -107,29 +107,26 @@ fn a_body_of_the_wrong_length_gets_no_footers() {
 async fn a_bit_that_flips_on_the_way_to_a_follower_is_never_stored() {
     let data = bytes(5 * BLOCK + 100, 1);
     for form in [UploadForm::Copies { len: None }, fragments(data.len())] {
-        for needs_hash in [false, true] {
-            let upload = async |flipped: [Option<usize>; 2]| {
-                let mut three = ThreeNodes::new().await;
-                three.roles[1].needs_hash = needs_hash;
-                three.followers.iter().zip(flipped).for_each(|(node, at)| *node.link.flipped.lock() = at);
-                let (holders, _) = three.receive_as(form.clone(), body(&data, data.len())).await.unwrap();
-                for (node, id) in three.followers.iter().zip(nodes(&[2, 3])) {
-                    assert_eq!(node.rig.store.holds(GROUP, ID).await.unwrap(), holders.contains(&id));
-                }
-                let sent = three.followers.each_ref().map(|node| node.link.sent.lock().clone());
-                three.end().await;
-                (holders, sent)
-            };
-            let (holders, sent) = upload([None; 2]).await;
-            assert_eq!(holders, nodes(&[1, 2, 3]));
-            assert_eq!(sent[1][0], if needs_hash { 1 } else { 5 }, "an older release knows only hashed frames");
-            // The first block, the last block, the last checksum of the copy if it is sent, and the last frame.
-            for (follower, other) in [(0, 3), (1, 2)] {
-                let len = sent[follower].len();
-                for at in [100, len - 60, len - 18, len - 1] {
-                    let flipped = [0, 1].map(|number| (number == follower).then_some(at));
-                    assert_eq!(upload(flipped).await.0, nodes(&[1, other]), "{form:?}, byte {at} of {len}");
-                }
+        let upload = async |flipped: [Option<usize>; 2]| {
+            let three = ThreeNodes::new().await;
+            three.followers.iter().zip(flipped).for_each(|(node, at)| *node.link.flipped.lock() = at);
+            let (holders, _) = three.receive_as(form.clone(), body(&data, data.len())).await.unwrap();
+            for (node, id) in three.followers.iter().zip(nodes(&[2, 3])) {
+                assert_eq!(node.rig.store.holds(GROUP, ID).await.unwrap(), holders.contains(&id));
+            }
+            let sent = three.followers.each_ref().map(|node| node.link.sent.lock().clone());
+            three.end().await;
+            (holders, sent)
+        };
+        let (holders, sent) = upload([None; 2]).await;
+        assert_eq!(holders, nodes(&[1, 2, 3]));
+        assert_eq!(sent[1][0], 5, "the frames are not hashed");
+        // The first block, the last block, the last checksum of the copy if it is sent, and the last frame.
+        for (follower, other) in [(0, 3), (1, 2)] {
+            let len = sent[follower].len();
+            for at in [100, len - 60, len - 18, len - 1] {
+                let flipped = [0, 1].map(|number| (number == follower).then_some(at));
+                assert_eq!(upload(flipped).await.0, nodes(&[1, other]), "{form:?}, byte {at} of {len}");
             }
         }
     }

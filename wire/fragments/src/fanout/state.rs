@@ -26,13 +26,11 @@ pub struct FollowerRole {
     pub votes: bool,
     /// Whether the upload waits for it even when a majority is faster.
     pub awaited: bool,
-    /// Whether it has an older release, which accepts only hashed frames.
-    pub needs_hash: bool,
 }
 
 impl FollowerRole {
     /// A voter of a shard that is not moving.
-    pub const VOTER: Self = Self { votes: true, awaited: false, needs_hash: false };
+    pub const VOTER: Self = Self { votes: true, awaited: false };
 }
 
 /// The state of one follower's copy.

@@ -37,11 +37,7 @@ fn a_follower_behind_is_dropped_after_patience_when_the_rest_is_a_majority() {
 #[test]
 fn a_learner_never_makes_a_majority() {
     let t = Instant::now();
-    let mut course = FanoutState::new(
-        2,
-        [FollowerRole::VOTER, FollowerRole { votes: false, awaited: false, ..FollowerRole::VOTER }],
-        t,
-    );
+    let mut course = FanoutState::new(2, [FollowerRole::VOTER, FollowerRole { votes: false, awaited: false }], t);
     course.ended(t);
     course.own_done();
     course.answered(1, Ok(()));
@@ -53,7 +49,7 @@ fn a_learner_never_makes_a_majority() {
 #[test]
 fn an_awaited_learner_is_dropped_only_when_it_stands_still() {
     let t = Instant::now();
-    let mut course = FanoutState::new(1, [FollowerRole { votes: false, awaited: true, ..FollowerRole::VOTER }], t);
+    let mut course = FanoutState::new(1, [FollowerRole { votes: false, awaited: true }], t);
     for second in 0..5 {
         let now = t + ms(1000 * second);
         course.saw(0, WINDOW + 1, Some(now), now);
@@ -61,7 +57,7 @@ fn an_awaited_learner_is_dropped_only_when_it_stands_still() {
     }
     assert_eq!(course.next(t + ms(4000) + IDLE), FanoutStep::Drop(0));
 
-    let mut course = FanoutState::new(1, [FollowerRole { votes: false, awaited: true, ..FollowerRole::VOTER }], t);
+    let mut course = FanoutState::new(1, [FollowerRole { votes: false, awaited: true }], t);
     course.ended(t);
     course.own_done();
     assert_eq!(course.next(t), FanoutStep::Hold(t + IDLE));

@@ -132,8 +132,7 @@ impl<'a> FanoutUpload<'a> {
         }
 
         let lacks_digest = local.is_none() && matches!(form, UploadForm::Copies { .. });
-        let is_hashed = lacks_digest || followers.iter().any(|follower| follower.role.needs_hash);
-        let distributor = Distributor::new(form, blob(), followers.len(), is_hashed);
+        let distributor = Distributor::new(form, blob(), followers.len(), lacks_digest);
         Self {
             body: source.body,
             own: local.map_or(LocalCopy::Absent, LocalCopy::Receiving),
