@@ -6,7 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use holdfast_gateway_protocol::checksum;
 use holdfast_wire::object::Summary;
-use holdfast_wire::request::{ListFrom, ListObjects, ListPage};
+use holdfast_wire::request::{ListFrom, ListObjects, ListPage, common_prefix};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use s3s::dto::{
     self, ChecksumAlgorithm, ChecksumType, CommonPrefix, EncodingType, ListObjectsInput, ListObjectsOutput,
@@ -76,13 +76,6 @@ pub fn page_size(asked: Option<i32>, name: &str) -> S3Result<i32> {
         Some(asked @ 0..) => Ok(asked.min(PAGE_MAX)),
         Some(_) => Err(s3_error!(InvalidArgument, "Argument {name} must be an integer between 0 and 2147483647")),
     }
-}
-
-/// The common prefix that `text` is or lies under.
-pub fn common_prefix<'a>(prefix: &str, delimiter: Option<&str>, text: &'a str) -> Option<&'a str> {
-    let delimiter = delimiter?;
-    let at = text.strip_prefix(prefix)?.find(delimiter)?;
-    Some(&text[..prefix.len() + at + delimiter.len()])
 }
 
 /// Returns where to continue after a client's marker. If the marker is a common prefix, all keys under it are skipped.

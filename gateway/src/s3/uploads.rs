@@ -4,7 +4,7 @@ use holdfast_gateway_iam::ownership::Ownership;
 use holdfast_gateway_protocol::checksum;
 use holdfast_gateway_protocol::error::of_route;
 use holdfast_gateway_store::local::authorize_decrypt;
-use holdfast_wire::request::ListUploads;
+use holdfast_wire::request::{ListUploads, common_prefix};
 use s3s::dto::{
     self, ChecksumAlgorithm, ChecksumType, Initiator, ListMultipartUploadsInput, ListMultipartUploadsOutput,
     ListPartsInput, ListPartsOutput, StorageClass,
@@ -13,7 +13,7 @@ use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::S3Service;
 use super::answer::{etag, int, kind, listing, owner, set_checksum, timestamp, writable};
-use super::list::{Encoding, common_prefix, page_size};
+use super::list::{Encoding, page_size};
 use super::request::{key, upload_id};
 use crate::auth::key_use::key_user;
 

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use holdfast_wire::id::{BucketId, ObjectKey, UploadId};
 use holdfast_wire::migration::STAGING;
 use holdfast_wire::object::{Attributes, Part, Upload};
-use holdfast_wire::request::{ListFrom, ListObjects, ListPage, ListUploads};
+use holdfast_wire::request::{ListFrom, ListObjects, ListPage, ListUploads, common_prefix};
 
 use super::IndexError;
 use super::engine::{KeySpace, behind};
@@ -49,7 +49,7 @@ pub fn objects(rows: GroupRows<'_>, list: &ListObjects) -> Result<ListPage, Inde
             break;
         }
         let key = text(&suffix[BEFORE_KEY..])?;
-        match common_prefix(&key, &list.prefix, list.delimiter.as_deref()) {
+        match common_prefix(&list.prefix, list.delimiter.as_deref(), &key) {
             Some(common) => {
                 walk.skip(at(common));
                 page.prefixes.push(common.to_owned());
@@ -83,7 +83,7 @@ pub fn uploads(rows: GroupRows<'_>, list: &ListUploads) -> Result<UploadPage, In
             page.more = true;
             break;
         }
-        match common_prefix(upload.key.as_str(), &list.prefix, delimiter) {
+        match common_prefix(&list.prefix, delimiter, upload.key.as_str()) {
             Some(common) => {
                 walk.skip(key::uploads(list.bucket, common.as_bytes()));
                 page.prefixes.push(common.to_owned());
@@ -111,7 +111,7 @@ fn upload_start(
     let Some(upload) = upload else {
         // A marker that is a common prefix of this listing skips all keys under that prefix.
         let common = text.starts_with(&list.prefix)
-            && common_prefix(text, &list.prefix, list.delimiter.as_deref()) == Some(text);
+            && common_prefix(&list.prefix, list.delimiter.as_deref(), text) == Some(text);
         return Ok(behind(&if common { key::uploads(list.bucket, text.as_bytes()) } else { own }));
     };
     let place: Option<UploadPosition> = rows.record(&key::by_upload(Table::UploadIds, upload))?;
@@ -216,11 +216,4 @@ pub(super) fn text(key: &[u8]) -> Result<String, IndexError> {
         Ok(text) => Ok(text.to_owned()),
         Err(_) => Err(IndexError::Corrupt { table: Table::Objects as u8 }),
     }
-}
-
-/// The key up to and including the first delimiter after `prefix`, if there is one. An empty delimiter is ignored.
-pub(super) fn common_prefix<'k>(key: &'k str, prefix: &str, delimiter: Option<&str>) -> Option<&'k str> {
-    let delimiter = delimiter.filter(|delimiter| !delimiter.is_empty())?;
-    let at = key[prefix.len()..].find(delimiter)?;
-    Some(&key[..prefix.len() + at + delimiter.len()])
 }

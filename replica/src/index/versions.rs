@@ -8,12 +8,12 @@ use bytes::Bytes;
 use holdfast_wire::id::{BucketId, GroupId, Seq, VersionId};
 use holdfast_wire::object::{Object, Summary};
 use holdfast_wire::replication::{DatedRecords, ListRecords, ListedRecord};
-use holdfast_wire::request::{GetObject, ListFrom, ListVersions, ListedVersion, NotRead, VersionPage};
+use holdfast_wire::request::{GetObject, ListFrom, ListVersions, ListedVersion, NotRead, VersionPage, common_prefix};
 
 use super::IndexError;
 use super::engine::{KeySpace, behind};
 use super::key::{self, BEFORE_KEY, Table};
-use super::page::{RowCursor, common_prefix, just_behind, text};
+use super::page::{RowCursor, just_behind, text};
 use super::read_record::{ReadRecord, RecordCache};
 use super::record;
 use super::rows::{GroupRow, GroupRows, read};
@@ -133,7 +133,7 @@ pub fn page(rows: GroupRows<'_>, list: &ListVersions) -> Result<VersionPage, Ind
             page.more = true;
             break;
         }
-        match common_prefix(&key, &list.prefix, list.delimiter.as_deref()) {
+        match common_prefix(&list.prefix, list.delimiter.as_deref(), &key) {
             Some(common) => {
                 walk.skip(list.bucket, common)?;
                 page.prefixes.push(common.to_owned());

@@ -248,6 +248,13 @@ pub struct ListObjects {
     pub limit: u32,
 }
 
+/// `key` up to and including the first delimiter after `prefix`, if there is one. An empty delimiter is ignored.
+pub fn common_prefix<'k>(prefix: &str, delimiter: Option<&str>, key: &'k str) -> Option<&'k str> {
+    let delimiter = delimiter.filter(|delimiter| !delimiter.is_empty())?;
+    let at = key.strip_prefix(prefix)?.find(delimiter)?;
+    Some(&key[..prefix.len() + at + delimiter.len()])
+}
+
 /// The position at which a listing continues.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ListFrom {

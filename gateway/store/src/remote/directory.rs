@@ -7,18 +7,13 @@
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use holdfast_wire::request::common_prefix;
 
 use super::walk::{FEW, ListScope, MANY, Stretch};
 use crate::{RemoteError, RemoteRequestError};
 
 /// The number of directories after which a page ends early, because each costs a request.
 const DIRECTORIES_MAX: u32 = 64;
-
-/// The common prefix that `key` is under, if any.
-fn common_prefix<'a>(prefix: &str, delimiter: &str, key: &'a str) -> Option<&'a str> {
-    let at = key.strip_prefix(prefix)?.find(delimiter)?;
-    Some(&key[..prefix.len() + at + delimiter.len()])
-}
 
 /// The prefixes of `name` that the store may sort differently relative to it, and `name` itself.
 fn ambiguous<'a>(prefix: &'a str, name: &'a str) -> impl Iterator<Item = &'a str> {
@@ -41,7 +36,7 @@ pub async fn page(
 ) -> Result<Stretch, RemoteRequestError> {
     if delimiter == Some("/") {
         let mut page = level(scope, prefix, after, limit).await?;
-        if let Some(around) = common_prefix(prefix, "/", after).filter(|around| *around != after)
+        if let Some(around) = common_prefix(prefix, Some("/"), after).filter(|around| *around != after)
             && exists(scope, around).await?
         {
             page.names.insert(around.to_owned(), None);
@@ -53,7 +48,7 @@ pub async fn page(
         let mut descent = Descent { scope, limit, directories: 0, found: Stretch::default() };
         page.more = !descent.descend(prefix, &from).await?;
         for (key, entries) in descent.found.names {
-            match delimiter.and_then(|delimiter| common_prefix(prefix, delimiter, &key)) {
+            match common_prefix(prefix, delimiter, &key) {
                 Some(common) if common == after => None,
                 Some(common) => page.names.insert(common.to_owned(), None),
                 None => page.names.insert(key.clone(), entries),
@@ -77,7 +72,7 @@ impl Descent<'_> {
     fn descend<'a>(&'a mut self, prefix: &'a str, after: &'a str) -> BoxFuture<'a, Result<bool, RemoteRequestError>> {
         async move {
             self.directories += 1;
-            let mut after = match common_prefix(prefix, "/", after) {
+            let mut after = match common_prefix(prefix, Some("/"), after) {
                 Some(around) if !self.descend(around, after).await? => return Ok(false),
                 around => around.unwrap_or(after).to_owned(),
             };
@@ -106,7 +101,7 @@ impl Descent<'_> {
 
 /// Lists the keys and subdirectories of one directory that start with `prefix` and follow `after`.
 async fn level(scope: ListScope<'_>, prefix: &str, after: &str, limit: u32) -> Result<Stretch, RemoteRequestError> {
-    let marker = common_prefix(prefix, "/", after).map_or(after, stem);
+    let marker = common_prefix(prefix, Some("/"), after).map_or(after, stem);
     let mut found = Stretch::default();
     for directory in ambiguous(prefix, marker).map(|stem| format!("{stem}/")) {
         if directory.as_str() > after && exists(scope, &directory).await? {
