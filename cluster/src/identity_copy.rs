@@ -23,16 +23,15 @@ pub struct IdentityRead {
 }
 
 impl IdentityCopy {
-    /// Reads the identities through `ask`, which sends a request to the root group. `known` is the version that the
-    /// caller has, or 0. Returns `None` for an unexpected response.
+    /// Reads the identities through `ask`, which sends a request to the root group. Returns `None` for an unexpected
+    /// response.
     pub async fn read<E, F: Future<Output = Result<Response, E>>>(
         &self,
-        known: u64,
         ask: impl Fn(RootRequest) -> F,
     ) -> Result<Option<IdentityRead>, E> {
         for base in self.bases() {
             let copy = TrailingField(Some(base.stamp()));
-            let response = ask(RootRequest::Identities { known, copy }).await?;
+            let response = ask(RootRequest::Identities { known: 0, copy }).await?;
             let Response::IdentityUpdate(update, site) = response else { break };
             if let Some(identities) = self.update(&base, *update) {
                 return Ok(Some(IdentityRead { identities, site: site.map(|link| *link) }));
@@ -110,7 +109,7 @@ mod tests {
             let update = current.update_from((stamp.version > 0).then_some(assumed));
             std::future::ready(Ok::<_, ()>(Response::IdentityUpdate(Box::new(update), None)))
         };
-        assert_eq!(copy.read(0, ask).await.unwrap().unwrap().identities, *current);
+        assert_eq!(copy.read(ask).await.unwrap().unwrap().identities, *current);
         requests.get()
     }
 

@@ -14,7 +14,7 @@ impl Admin {
     /// The current users, groups, roles, keys and policies. Only what has changed since this process last read them is
     /// transferred.
     pub async fn identities(&self) -> Result<Identities, AdminError> {
-        let read = self.cluster.router().identity_copy().read(0, |request| self.cluster.root(request)).await?;
+        let read = self.cluster.router().identity_copy().read(|request| self.cluster.root(request)).await?;
         Ok(read.ok_or(OperationError::UnexpectedResponse)?.identities)
     }
 

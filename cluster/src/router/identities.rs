@@ -37,13 +37,13 @@ pub enum IdentityChangeError<E> {
 impl Router {
     /// The cluster's identities. Only the changes since this process's last read are transferred.
     pub async fn current_identities(&self) -> Result<Identities, RouteError> {
-        Ok(self.identities_and_site(0).await?.identities)
+        Ok(self.identities_and_site().await?.identities)
     }
 
-    /// The identities and the link to another site, for a caller that has the version `known`.
-    pub async fn identities_and_site(&self, known: u64) -> Result<IdentityRead, RouteError> {
+    /// The identities and the link to another site.
+    pub async fn identities_and_site(&self) -> Result<IdentityRead, RouteError> {
         let deadline = self.core.deadline();
-        let read = self.identity_copy().read(known, |request| self.core.ask_root(request, deadline)).await?;
+        let read = self.identity_copy().read(|request| self.core.ask_root(request, deadline)).await?;
         read.ok_or_else(unexpected_response)
     }
 
@@ -60,7 +60,7 @@ impl Router {
         let (copy, caller) = (self.identity_copy(), self.core.request_id());
         let _place = timeout(QUEUE_TIMEOUT, copy.changing.lock()).await.map_err(|_| IdentityChangeError::Contention)?;
         for _ in 0..ATTEMPTS_MAX {
-            let read = Box::pin(copy.read(0, |request| self.ask_root_leader(request))).await;
+            let read = Box::pin(copy.read(|request| self.ask_root_leader(request))).await;
             let read = read.map_err(IdentityChangeError::Call)?.ok_or(IdentityChangeError::UnexpectedResponse)?;
             let now = read.identities;
             let changes = decide(&now).map_err(IdentityChangeError::Rejected)?;

@@ -42,21 +42,15 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// The longest time for which such a refresh may delay a request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The identities if they have changed, and the link to another site.
+pub type IdentityPoll = (Option<Identities>, Option<SiteLink>);
+
 /// The source of identities.
 #[async_trait::async_trait]
 pub trait IdentitySource: Send + Sync + 'static {
-    /// The identities, if there are newer ones than `known`.
-    async fn newer(&self, known: u64) -> Result<Option<Identities>, RouteError>;
-
-    /// Like [`newer`](Self::newer), with the link to another site. `known` and `site` are what the caller has. After a
-    /// rollback of the root group, the identities can have the same version as `known`, or a lower one.
-    async fn poll(
-        &self,
-        known: &Identities,
-        _site: Option<&SiteLink>,
-    ) -> Result<(Option<Identities>, Option<SiteLink>), RouteError> {
-        Ok((self.newer(known.version).await?, None))
-    }
+    /// `known` and `site` are what the caller has. After a rollback of the root group, changed identities can have the
+    /// same version as `known`, or a lower one.
+    async fn poll(&self, known: &Identities, site: Option<&SiteLink>) -> Result<IdentityPoll, RouteError>;
 
     /// The cluster that the identities belong to.
     fn cluster(&self) -> Option<ClusterId> {
@@ -66,17 +60,8 @@ pub trait IdentitySource: Send + Sync + 'static {
 
 #[async_trait::async_trait]
 impl IdentitySource for Router {
-    async fn newer(&self, known: u64) -> Result<Option<Identities>, RouteError> {
-        let identities = self.identities_and_site(known).await?.identities;
-        Ok((identities.version > known).then_some(identities))
-    }
-
-    async fn poll(
-        &self,
-        known: &Identities,
-        site: Option<&SiteLink>,
-    ) -> Result<(Option<Identities>, Option<SiteLink>), RouteError> {
-        let read = self.identities_and_site(known.version).await?;
+    async fn poll(&self, known: &Identities, site: Option<&SiteLink>) -> Result<IdentityPoll, RouteError> {
+        let read = self.identities_and_site().await?;
         let (newer, link) = ((read.identities.stamp() != known.stamp()).then_some(read.identities), read.site);
         // A cached bucket policy may still grant something to the removed name, which somebody else can now take.
         let has_removals = newer.as_ref().is_some_and(|newer| records::any_removed_since(newer, known));

@@ -25,7 +25,7 @@ mod upload;
 
 pub use self::access::{AccessChecker, FeedGrant, StandingAccess, StandingCaller};
 pub use self::authorize::{BucketLookup, BucketSource, ObjectAccessRecord, RecordUnavailable};
-pub use self::keyring::{IdentitySource, Keyring, SecretProvider};
+pub use self::keyring::{IdentityPoll, IdentitySource, Keyring, SecretProvider};
 pub use self::keys::{KeyError, RootKey};
 pub use self::rights::{Requester, Rights};
 pub use self::sign::KeyringSigner;

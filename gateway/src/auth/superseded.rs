@@ -10,7 +10,7 @@ use holdfast_wire::id::ClusterId;
 use holdfast_wire::identity::Identities;
 use holdfast_wire::site::SiteLink;
 
-use super::IdentitySource;
+use super::{IdentityPoll, IdentitySource};
 
 /// A source whose first response follows that check.
 pub struct CheckedSource {
@@ -27,15 +27,7 @@ impl CheckedSource {
 
 #[async_trait::async_trait]
 impl IdentitySource for CheckedSource {
-    async fn newer(&self, known: u64) -> Result<Option<Identities>, RouteError> {
-        self.source.newer(known).await
-    }
-
-    async fn poll(
-        &self,
-        known: &Identities,
-        site: Option<&SiteLink>,
-    ) -> Result<(Option<Identities>, Option<SiteLink>), RouteError> {
+    async fn poll(&self, known: &Identities, site: Option<&SiteLink>) -> Result<IdentityPoll, RouteError> {
         let mut polled = self.source.poll(known, site).await?;
         let has_gone_back = polled.0.as_ref().is_some_and(|identities| identities.version <= known.version);
         if let Some(link) = polled.1.as_ref().filter(|link| link.role.sends())

@@ -87,6 +87,6 @@ impl KeyCheck {
 }
 
 async fn identities(cluster: &Cluster) -> Result<Identities, OperationError> {
-    let read = cluster.router.identity_copy().read(0, |request| cluster.root(request)).await?;
+    let read = cluster.router.identity_copy().read(|request| cluster.root(request)).await?;
     Ok(read.ok_or(OperationError::UnexpectedResponse)?.identities)
 }

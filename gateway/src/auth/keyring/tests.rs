@@ -24,12 +24,12 @@ struct Known(Mutex<(Identities, bool)>);
 
 #[async_trait::async_trait]
 impl IdentitySource for Known {
-    async fn newer(&self, known: u64) -> Result<Option<Identities>, RouteError> {
+    async fn poll(&self, known: &Identities, _: Option<&SiteLink>) -> Result<IdentityPoll, RouteError> {
         let state = self.0.lock();
         if state.1 {
             return Err(RouteError::SlowDown("silent".to_owned()));
         }
-        Ok((state.0.version > known).then(|| state.0.clone()))
+        Ok(((state.0.version > known.version).then(|| state.0.clone()), None))
     }
 }
 
@@ -274,16 +274,8 @@ struct Paired(Arc<Known>, Mutex<SiteLink>);
 
 #[async_trait::async_trait]
 impl IdentitySource for Paired {
-    async fn newer(&self, known: u64) -> Result<Option<Identities>, RouteError> {
-        self.0.newer(known).await
-    }
-
-    async fn poll(
-        &self,
-        known: &Identities,
-        _: Option<&SiteLink>,
-    ) -> Result<(Option<Identities>, Option<SiteLink>), RouteError> {
-        let newer = self.newer(known.version).await?;
+    async fn poll(&self, known: &Identities, _: Option<&SiteLink>) -> Result<IdentityPoll, RouteError> {
+        let (newer, _) = self.0.poll(known, None).await?;
         Ok((newer, Some(self.1.lock().clone())))
     }
 }

@@ -6,6 +6,7 @@ use holdfast_wire::encryption::secrets::Seal;
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::identity::{AccessKey, Identities, IdentityChange, User};
 use holdfast_wire::seam::{OsRandom, SystemClock};
+use holdfast_wire::site::SiteLink;
 use http_body_util::BodyExt;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -14,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::*;
 use crate::auth::directory::KEYS;
-use crate::auth::{AccessChecker, IdentitySource, Keyring, RootKey};
+use crate::auth::{AccessChecker, IdentityPoll, IdentitySource, Keyring, RootKey};
 use crate::call::{ClientOrigin, SignedHead};
 use crate::feed::fixtures::{FeedBuckets, MemoryFeed};
 use crate::feed::watch::intent;
@@ -30,8 +31,8 @@ struct Users(Mutex<Identities>);
 
 #[async_trait::async_trait]
 impl IdentitySource for Users {
-    async fn newer(&self, known: u64) -> Result<Option<Identities>, RouteError> {
-        Ok(Some(self.0.lock().clone()).filter(|identities| identities.version > known))
+    async fn poll(&self, known: &Identities, _: Option<&SiteLink>) -> Result<IdentityPoll, RouteError> {
+        Ok((Some(self.0.lock().clone()).filter(|identities| identities.version > known.version), None))
     }
 }
 

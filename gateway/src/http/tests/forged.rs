@@ -15,11 +15,12 @@ use holdfast_cluster::router::RouteError;
 use holdfast_test_node::TestNode;
 use holdfast_wire::identity::{Identities, IdentityChange, Role};
 use holdfast_wire::seam::OsRandom;
+use holdfast_wire::site::SiteLink;
 
 use super::*;
 use crate::assembly::{AssembledGateway, GatewaySettings, assemble};
 use crate::auth::session::{SessionClaims, SessionKey};
-use crate::auth::{IdentitySource, Keyring};
+use crate::auth::{IdentityPoll, IdentitySource, Keyring};
 
 /// The status and error code of a rejection.
 pub type Refusal = (u16, &'static str);
@@ -40,8 +41,8 @@ struct Known(Identities);
 
 #[async_trait::async_trait]
 impl IdentitySource for Known {
-    async fn newer(&self, known: u64) -> Result<Option<Identities>, RouteError> {
-        Ok((self.0.version > known).then(|| self.0.clone()))
+    async fn poll(&self, known: &Identities, _: Option<&SiteLink>) -> Result<IdentityPoll, RouteError> {
+        Ok(((self.0.version > known.version).then(|| self.0.clone()), None))
     }
 }
 

@@ -14,12 +14,13 @@ use holdfast_wire::configuration::Document;
 use holdfast_wire::encryption::secrets::Seal;
 use holdfast_wire::identity::{AccessKey, Identities, IdentityChange, Role, User};
 use holdfast_wire::seam::OsRandom;
+use holdfast_wire::site::SiteLink;
 
 use super::*;
 use crate::auth::directory::KEYS;
 use crate::auth::required::{RequiredAction, required};
 use crate::auth::session::{SessionClaims, SessionKey};
-use crate::auth::{IdentitySource, Keyring};
+use crate::auth::{IdentityPoll, IdentitySource, Keyring};
 use crate::call::{Intent, ObjectName, Params};
 
 const SECRET: &str = "secret-of-every-user";
@@ -166,8 +167,8 @@ struct Known(Identities);
 
 #[async_trait::async_trait]
 impl IdentitySource for Known {
-    async fn newer(&self, known: u64) -> Result<Option<Identities>, RouteError> {
-        Ok((self.0.version > known).then(|| self.0.clone()))
+    async fn poll(&self, known: &Identities, _: Option<&SiteLink>) -> Result<IdentityPoll, RouteError> {
+        Ok(((self.0.version > known.version).then(|| self.0.clone()), None))
     }
 }
 

@@ -26,7 +26,7 @@ use super::*;
 use crate::assembly::{AssembledGateway, GatewaySettings, assemble};
 use crate::auth::access::AccessChecker;
 use crate::auth::directory::KEYS;
-use crate::auth::keyring::{IdentitySource, Keyring};
+use crate::auth::keyring::{IdentityPoll, IdentitySource, Keyring};
 use crate::auth::rights::{Requester, Rights};
 use crate::call::{Call, CallerIdentity, ClientOrigin, Intent, ObjectName, SignedHead};
 use crate::guard::request_id::RequestIds;
@@ -369,15 +369,7 @@ struct Crowded(Router);
 
 #[async_trait::async_trait]
 impl IdentitySource for Crowded {
-    async fn newer(&self, known: u64) -> Result<Option<Identities>, RouteError> {
-        IdentitySource::newer(&self.0, known).await
-    }
-
-    async fn poll(
-        &self,
-        known: &Identities,
-        site: Option<&SiteLink>,
-    ) -> Result<(Option<Identities>, Option<SiteLink>), RouteError> {
+    async fn poll(&self, known: &Identities, site: Option<&SiteLink>) -> Result<IdentityPoll, RouteError> {
         let (newer, link) = IdentitySource::poll(&self.0, known, site).await?;
         let held = (0..=NAMED_HOLDS_MAX).map(|number| (format!("other-{number}").parse().unwrap(), 1));
         Ok((newer, link.map(|link| link.with_holds(held.collect()))))

@@ -6,21 +6,22 @@ use holdfast_cluster::router::RouteError;
 use holdfast_wire::encryption::secrets::Seal;
 use holdfast_wire::identity::{ANONYMOUS_TENANT, AccessKey, Identities, IdentityChange, TenantLimits, User};
 use holdfast_wire::seam::{OsRandom, Scheduler};
+use holdfast_wire::site::SiteLink;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::time::Instant;
 
 use super::*;
 use crate::admission::Amounts;
-use crate::auth::IdentitySource;
 use crate::auth::directory::KEYS;
+use crate::auth::{IdentityPoll, IdentitySource};
 
 /// Identities that are read once. Every later query hangs, as it would at an overloaded root group.
 pub(super) struct ReadOnce(pub Identities);
 
 #[async_trait::async_trait]
 impl IdentitySource for ReadOnce {
-    async fn newer(&self, known: u64) -> Result<Option<Identities>, RouteError> {
-        if known == 0 { Ok(Some(self.0.clone())) } else { std::future::pending().await }
+    async fn poll(&self, known: &Identities, _: Option<&SiteLink>) -> Result<IdentityPoll, RouteError> {
+        if known.version == 0 { Ok((Some(self.0.clone()), None)) } else { std::future::pending().await }
     }
 }
 

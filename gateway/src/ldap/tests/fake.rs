@@ -12,7 +12,7 @@ use holdfast_wire::site::SiteLink;
 use parking_lot::Mutex;
 
 use crate::audit::{AuditRecord, AuditSink};
-use crate::auth::IdentitySource;
+use crate::auth::{IdentityPoll, IdentitySource};
 use crate::ldap::{
     Entry, IdentityDecision, IdentityWriter, LdapConnection, LdapDirectory, LdapError, Search, SearchOutcome,
     SearchScope,
@@ -181,16 +181,8 @@ impl IdentityWriter for FakeCluster {
 
 #[async_trait::async_trait]
 impl IdentitySource for FakeCluster {
-    async fn newer(&self, known: u64) -> Result<Option<Identities>, RouteError> {
-        Ok(Some(self.identities.lock().clone()).filter(|now| now.version > known))
-    }
-
-    async fn poll(
-        &self,
-        known: &Identities,
-        _: Option<&SiteLink>,
-    ) -> Result<(Option<Identities>, Option<SiteLink>), RouteError> {
-        let newer = self.newer(known.version).await?;
+    async fn poll(&self, known: &Identities, _: Option<&SiteLink>) -> Result<IdentityPoll, RouteError> {
+        let newer = Some(self.identities.lock().clone()).filter(|now| now.version > known.version);
         Ok((newer, self.site.lock().clone()))
     }
 }
