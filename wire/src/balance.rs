@@ -166,7 +166,7 @@ pub enum PlacementObstacle {
     TooManyDown { down: u32, limit: u32 },
     /// Rebalancing is paused.
     Paused,
-    /// A live node runs a release without the custody rules.
+    /// No longer reported. It keeps the positions of the other variants.
     OlderRelease,
     /// The group has no leader, or no live majority.
     NoQuorum,

@@ -96,10 +96,10 @@ pub fn replace(input: PlanInput<'_>, timers: &SilenceTimers, after: Duration) ->
         let lost = || place.voters.iter().copied().filter(|voter| down.contains_key(voter));
         for (live_voters, node) in (place.voters.len() - lost().count()..).zip(lost()) {
             let (due_in, hold) = match drained(node) {
-                true => (Duration::ZERO, input.hold_on_drains()),
+                true => (Duration::ZERO, None),
                 // It was to succeed a node that cannot return, so the move cannot be cancelled and must not wait.
                 false if has_removed_voter && !voters.contains(&node) => {
-                    (TARGET_TIMEOUT.saturating_sub(timers.of(node).total), input.hold_on_drains())
+                    (TARGET_TIMEOUT.saturating_sub(timers.of(node).total), None)
                 }
                 false => (due_in(node), automatic.or(input.hold)),
             };
@@ -164,8 +164,7 @@ pub fn redirect(input: PlanInput<'_>) -> VoterChanges {
     for place in input.layout.map.groups.iter().filter(|place| !input.splitting.contains(&place.group)) {
         let Some(report) = input.report(place.group).filter(|report| report.takes.disk > 0.0) else { continue };
         let is_drained = |voter: &NodeId| input.layout.draining.contains(voter) && !place.voters.contains(voter);
-        let hold = if report.voters.iter().any(is_drained) { input.hold_on_drains() } else { input.hold };
-        if hold.is_some() {
+        if input.hold.is_some() && !report.voters.iter().any(is_drained) {
             continue;
         }
         let mut arriving = place.voters.iter().copied().filter(|voter| !report.voters.contains(voter));

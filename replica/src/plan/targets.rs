@@ -35,7 +35,7 @@ pub struct PlanInput<'a> {
     pub groups: &'a [GroupReport],
     /// The last known failure domain of each node. Only those of the nodes that are down are used.
     pub domains: &'a BTreeMap<NodeId, FailureDomain>,
-    /// The reason why no group may get a new copy.
+    /// The reason why the cluster orders no new copy by itself. It does not stop drains.
     pub hold: Option<PlacementObstacle>,
     /// The shards that are being split.
     pub splitting: &'a [GroupId],
@@ -56,11 +56,6 @@ impl<'a> PlanInput<'a> {
     /// The bytes of one copy or set of fragments; 0 while the group has no live leader.
     pub fn size(&self, group: GroupId) -> f64 {
         self.report(group).map_or(0.0, |report| report.takes.disk)
-    }
-
-    /// The reason why no drain may order a new copy. A pause stops only what the cluster decides by itself.
-    pub fn hold_on_drains(&self) -> Option<PlacementObstacle> {
-        self.hold.filter(|hold| *hold != PlacementObstacle::Paused)
     }
 
     pub fn live(&self) -> BTreeSet<NodeId> {

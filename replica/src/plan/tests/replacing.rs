@@ -264,18 +264,19 @@ fn the_first_nodes_that_join_give_way_to_those_in_other_zones() {
 
 #[test]
 fn a_pause_holds_no_step_of_a_drain() {
-    for (hold, moves) in [(PlacementObstacle::Paused, true), (PlacementObstacle::OlderRelease, false)] {
-        let mut world = World::new(5, &[[1, 2, 3]]).without(&[3]);
-        world.layout.draining.push(NodeId(3));
-        let plan = watched(PlanInput { hold: Some(hold), ..world.input() }, 0, AFTER);
-        assert_eq!(!plan.changes.is_empty(), moves, "its node is down, {hold:?}");
-        world.layout.map.groups[0].voters = ids(&[1, 2, 4]);
-        world.nodes[2].has.disk = GIB;
-        let redirected = |world: &World| !redirect(PlanInput { hold: Some(hold), ..world.input() }).is_empty();
-        assert_eq!(redirected(&world), moves, "its target is too small, {hold:?}");
-        world.layout.draining.clear();
-        assert!(!redirected(&world), "it is not a drain, {hold:?}");
-    }
+    let hold = Some(PlacementObstacle::Paused);
+    let mut world = World::new(5, &[[1, 2, 3]]).without(&[3]);
+    world.layout.draining.push(NodeId(3));
+    let plan = watched(PlanInput { hold, ..world.input() }, 0, AFTER);
+    assert!(!plan.changes.is_empty(), "its node is down");
+
+    world.layout.map.groups[0].voters = ids(&[1, 2, 4]);
+    world.nodes[2].has.disk = GIB;
+    let redirected = |world: &World| !redirect(PlanInput { hold, ..world.input() }).is_empty();
+    assert!(redirected(&world), "its target is too small");
+
+    world.layout.draining.clear();
+    assert!(!redirected(&world), "it is not a drain");
 }
 
 #[test]
