@@ -361,9 +361,9 @@ async fn a_bucket_goes_to_the_least_busy_cluster() {
             let refused = holdfast(here, &["bucket", "create", "none", "--on", "least-busy"], "").await?.unwrap_err();
             return must(refused.contains("unreachable or nearly full"), refused);
         }
-        // Both share a machine: only new buckets make the difference, 5 % each.
-        for number in 0..6 {
-            works(here, &["bucket", "create", &format!("here-{number}")], "").await?;
+        // Each new bucket counts as 5 %. These outweigh any utilization of the other cluster, also an unknown one.
+        for number in 0..24 {
+            done(&mut client(here), Call::bucket(Method::PUT, &format!("here-{number}"))).await?;
         }
         works(here, &["bucket", "create", "chosen", "--on", "least-busy"], "").await?;
         let remotes = works(here, &["remote", "list"], "").await?;
