@@ -58,6 +58,7 @@ pub struct Custody {
     pub(super) uploads: UploadedBlobs,
     pub(super) history: CodingHistory,
     acked_by_all: BTreeSet<BlobId>,
+    pub(super) ever_referenced: BTreeSet<(GroupId, BlobId)>,
 }
 
 impl Custody {
@@ -100,6 +101,7 @@ impl Custody {
                 _ => "when it was committed",
             };
             for blob in shard.blobs.keys().filter(|blob| moved || !before.blobs.contains_key(blob)) {
+                self.ever_referenced.insert((group, *blob));
                 self.check_blob(cluster, group, *blob, when)?;
             }
         }

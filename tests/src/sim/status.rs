@@ -20,6 +20,8 @@ use super::plan::Kind;
 const INTERVAL_MS: u64 = 1000;
 /// How long a claim about a missing file may be out of date.
 const STALE_MS: u64 = 5000;
+/// After its start, a node waits this long for removed nodes before it calls a blob lost.
+const ANNOUNCED_MS: u64 = 5000;
 /// How long a blob may still be called unreachable. The next attempt may run into timeouts.
 const RETRIED_MS: u64 = 20_000;
 
@@ -132,7 +134,8 @@ fn false_claims(
         let claim = "is said to lack an unreachable blob, but the live nodes rebuild every blob";
         claims.push((claim.to_owned(), RETRIED_MS));
     }
-    let can_know = view.leader.is_some() && status.has_majority(view);
+    let has_waited = cluster.now_ms() >= machine.started_ms + ANNOUNCED_MS;
+    let can_know = view.leader.is_some() && status.has_majority(view) && has_waited;
     // The node cannot know of a file that has vanished until it looks for it.
     for blob in blobs().filter(|blob| !machine.has_file(group, *blob) && !cluster.decayed.contains(blob)) {
         if member.missing_blobs == 0 {

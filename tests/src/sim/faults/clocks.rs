@@ -69,11 +69,11 @@ impl Strike<'_, '_> {
     }
 }
 
-/// Between faults, a clock stays wrong only while a majority with the right time runs, so that writes resume.
+/// Between faults, a clock stays wrong only while enough nodes, each on its own machine, outvote it.
 pub(super) fn correct(cluster: &Cluster) {
     let Some(wrong) = cluster.machines.iter().find(|machine| machine.clock.is_wrong()) else { return };
     let members = cluster.enabled_machines().filter(|at| !cluster.statuses(*at).is_empty());
-    if 2 * members.count() <= cluster.machines.len() + 2 {
+    if cluster.plan.domain(0)[1].is_some() || 2 * members.count() <= cluster.machines.len() + 2 {
         wrong.clock.jump(0);
         cluster.journal.note("the clocks are corrected");
     }

@@ -64,12 +64,13 @@ impl Simulation {
         self.until(what, within, is_clear).map_err(|late| format!("{late}; {}", find(self).unwrap_or_default()))
     }
 
-    /// Describes a file that its shard does not reference. `has_expired` counts those that no shard does.
+    /// Describes a file whose reference has moved to another shard, or with `has_expired` any unreferenced one.
     fn garbage(&self, has_expired: bool) -> Option<String> {
         self.cluster.enabled_machines().find_map(|at| {
             let (group, blob) = self.cluster.blob_files(at).into_iter().find(|(group, blob)| {
                 let mut owners = self.custody.groups.iter().filter(|(_, shard)| shard.blobs.contains_key(blob));
-                (has_expired || owners.clone().next().is_some()) && owners.all(|(owner, _)| owner != group)
+                let is_link = self.custody.ever_referenced.contains(&(*group, *blob)) && owners.clone().count() > 0;
+                (has_expired || is_link) && owners.all(|(owner, _)| owner != group)
             })?;
             Some(format!("{} keeps blob {blob} under group {group}", name(at)))
         })

@@ -81,7 +81,9 @@ pub fn run(plan: &Plan) -> Run {
     if let Some(violation) = &violation {
         simulation.journal.note(format!("VIOLATION: {violation}"));
     }
-    simulation.add_up();
+    simulation.journal.count(SIMULATED_MS, simulation.cluster.now_ms());
+    simulation.journal.count("fragments written", simulation.custody.uploads.fragments);
+    simulation.journal.note(format!("{:?}", simulation.custody.history.paths));
     let Entries { trace, figures, pairs, .. } = simulation.journal.take();
     Run { trace, violation, figures: describe(figures), pairs }
 }
@@ -336,13 +338,5 @@ impl Simulation {
         self.until("every replica is ready, and no split is under way", MOVED_WITHIN, |run| {
             run.cluster.is_ready() && run.cluster.split_step().is_none()
         })
-    }
-
-    /// Completes the figures with the counters of the cluster and the checkers.
-    fn add_up(&self) {
-        let Custody { uploads, history, .. } = &self.custody;
-        self.journal.count(SIMULATED_MS, self.cluster.now_ms());
-        self.journal.count("fragments written", uploads.fragments);
-        self.journal.note(format!("{:?}", history.paths));
     }
 }

@@ -25,7 +25,7 @@ struct OverloadPlan {
     /// The offered load, as a multiple of the best rate.
     factor: f64,
     client_timeout: Duration,
-    /// How long the rate is measured. It takes some dozens of uploads.
+    /// How long the rate is measured. That includes the first timeouts, which waste the uploads in flight once.
     window_ms: u64,
 }
 
@@ -36,7 +36,7 @@ impl OverloadPlan {
         let at_rate = |kib: u64| DiskSpeed { bytes_per_second: kib << 10, ..unlimited };
         let (factor, timeout_s) = [(5.0, 10), (2.0, 60), (20.0, 10), (10.0, 60), (3.0, 15)][variant as usize / 4 % 5];
         let client_timeout = Duration::from_secs(timeout_s);
-        let plan = Self { len: BLOB, speed: at_rate(256), factor, client_timeout, window_ms: 25_000 };
+        let plan = Self { len: BLOB, speed: at_rate(256), factor, client_timeout, window_ms: 40_000 };
         match variant % 4 {
             1 => plan,
             2 => Self { speed: DiskSpeed { iops: 15, ..unlimited }, ..plan },
