@@ -27,6 +27,10 @@ const NEWEST_FIRST_PER_ABANDONED: u32 = 16;
 /// The same after a refusal. With more, the overtaken writes would cause further refusals in a queue that could serve all.
 const NEWEST_FIRST_PER_REFUSED: u32 = 1;
 const NEWEST_FIRST_MAX: u32 = 256;
+/// Above this, far more writes leave the queue unserved than begin, so an old retry no longer goes first.
+const NEWEST_FIRST_FLOODED: u32 = NEWEST_FIRST_MAX / 2;
+/// The age from which a retry is old. Parts never are.
+const RETRY_LEAD: Duration = Duration::from_secs(5);
 
 /// Where an admitted write is counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,8 +85,10 @@ impl Account {
     }
 
     /// The write with the lowest rank begins first.
-    fn rank(&self, line: &LineKey, number: u64) -> (bool, u64) {
-        (!line.is_retry, if self.newest_first > 0 { u64::MAX - number } else { number })
+    fn rank(&self, arrival: &Arrival, number: u64, now: Instant) -> (bool, u64) {
+        let is_old = arrival.part.is_none() && now >= arrival.time + RETRY_LEAD;
+        let has_lead = arrival.is_retry && !(is_old && self.newest_first > NEWEST_FIRST_FLOODED);
+        (!has_lead, if self.newest_first > 0 { u64::MAX - number } else { number })
     }
 
     fn parts(&self) -> impl Iterator<Item = (&LineKey, u64, &Waiter, &UploadPart)> {
@@ -205,7 +211,7 @@ impl WriteQueue {
             let longest = self.accounts.iter().max_by_key(|(_, account)| account.waiting());
             let Some((tenant, account)) = longest else { return };
             let congested = account.ends().filter(|(line, ..)| self.disks.is_any_congested(&line.disks, now));
-            let last = congested.max_by_key(|(line, number, _)| account.rank(line, *number));
+            let last = congested.max_by_key(|(_, number, waiter)| account.rank(&waiter.arrival, *number, now));
             let Some((line, number, _)) = last else { return };
 
             let ticket = Ticket { tenant: tenant.clone(), line: line.clone(), number };
@@ -217,7 +223,7 @@ impl WriteQueue {
         let fitting = self.accounts.iter().flat_map(|(tenant, account)| {
             account.ends().filter_map(move |(line, number, waiter)| {
                 let room = self.room_for(tenant, &waiter.demand, now)?;
-                Some(((account.served, account.rank(line, number)), tenant, line, number, room))
+                Some(((account.served, account.rank(&waiter.arrival, number, now)), tenant, line, number, room))
             })
         });
         let (_, tenant, line, number, room) = fitting.min_by_key(|(order, ..)| *order)?;
@@ -236,7 +242,8 @@ impl WriteQueue {
         let progress = account.begun.progress(account.parts().map(|(.., part)| part));
         let fitting = account.parts().filter_map(|(line, number, waiter, part)| {
             let room = self.room_for(&turn.tenant, &waiter.demand, now)?;
-            Some(((progress.rank(part, line.is_retry), account.rank(line, number)), line, number, room))
+            let order = (progress.rank(part, line.is_retry), account.rank(&waiter.arrival, number, now));
+            Some((order, line, number, room))
         });
         let (_, line, number, room) = fitting.min_by_key(|(order, ..)| *order)?;
         Some((Ticket { tenant: turn.tenant.clone(), line: line.clone(), number }, room))

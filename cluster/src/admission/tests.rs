@@ -204,14 +204,14 @@ impl Model {
     }
 
     /// Begins uploads at a fixed rate for `seconds`, and repeats none.
-    async fn offer(&mut self, per_second: u32, seconds: u32) -> Arc<Mutex<Tally>> {
+    async fn offer(&mut self, client: Client, per_second: u32, seconds: u32) -> Arc<Mutex<Tally>> {
         let tally = Arc::<Mutex<Tally>>::default();
         for gate in self.gates.iter().cycle().take((per_second * seconds) as usize) {
             let gate = gate.clone();
             let disk = self.disk.clone();
             let tally = tally.clone();
             self.tasks.spawn(async move {
-                with_writer(Some(Arc::new(PATIENT)), PATIENT.upload(&gate, &disk, &tally)).await;
+                with_writer(Some(Arc::new(client)), client.upload(&gate, &disk, &tally)).await;
             });
             sleep(SECOND / per_second).await;
         }
@@ -260,12 +260,23 @@ async fn impatient_clients_get_most_of_the_rate_after_a_throttle_has_begun() {
 async fn the_backlog_of_an_overload_delays_nothing_after_thirty_seconds() {
     for factor in [2, 5] {
         let mut model = Model::new(2, 5 * file_cost(SMALL), HEARTBEAT);
-        model.offer(5 * factor, 60).await;
-        model.offer(3, 30).await;
+        model.offer(PATIENT, 5 * factor, 60).await;
+        model.offer(PATIENT, 3, 30).await;
 
-        let tally = model.offer(3, 2).await;
+        let tally = model.offer(PATIENT, 3, 2).await;
         assert_eq!(tally.lock().stored, 6, "after {factor} times the disk's rate");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_retries_that_an_overload_leaves_behind_do_not_hold_back_new_writes() {
+    let mut model = Model::new(2, 5 * file_cost(SMALL), HEARTBEAT);
+    model.offer(Client { failed_attempts: 1, ..PATIENT }, 25, 60).await;
+    model.offer(PATIENT, 3, 8).await;
+
+    let tally = model.offer(PATIENT, 3, 5).await;
+    sleep(3 * SECOND).await;
+    assert_eq!(tally.lock().stored, 15);
 }
 
 #[tokio::test(start_paused = true)]
@@ -273,7 +284,7 @@ async fn refusals_end_once_the_queue_can_serve_all_clients_again() {
     let mut model = Model::new(1, 5 * file_cost(SMALL), HEARTBEAT);
     let tally = model.start(80, PATIENT);
     sleep(10 * SECOND).await;
-    model.offer(10, 10).await;
+    model.offer(PATIENT, 10, 10).await;
     sleep(120 * SECOND).await;
     assert!(std::mem::take(&mut tally.lock().most_failed_attempts) > 0);
 
