@@ -27,10 +27,10 @@ const NEWEST_FIRST_PER_ABANDONED: u32 = 16;
 /// The same after a refusal. With more, the overtaken writes would cause further refusals in a queue that could serve all.
 const NEWEST_FIRST_PER_REFUSED: u32 = 1;
 const NEWEST_FIRST_MAX: u32 = 256;
-/// Above this, far more writes leave the queue unserved than begin, so an old retry no longer goes first.
+/// Above this, far more writes leave the queue unserved than begin.
 const NEWEST_FIRST_FLOODED: u32 = NEWEST_FIRST_MAX / 2;
-/// The age from which a retry is old. Parts never are.
-const RETRY_LEAD: Duration = Duration::from_secs(5);
+/// In such a flood, a write that has waited this long is refused when its turn comes, unless it is a part.
+const FLOODED_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// Where an admitted write is counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -85,10 +85,8 @@ impl Account {
     }
 
     /// The write with the lowest rank begins first.
-    fn rank(&self, arrival: &Arrival, number: u64, now: Instant) -> (bool, u64) {
-        let is_old = arrival.part.is_none() && now >= arrival.time + RETRY_LEAD;
-        let has_lead = arrival.is_retry && !(is_old && self.newest_first > NEWEST_FIRST_FLOODED);
-        (!has_lead, if self.newest_first > 0 { u64::MAX - number } else { number })
+    fn rank(&self, line: &LineKey, number: u64) -> (bool, u64) {
+        (!line.is_retry, if self.newest_first > 0 { u64::MAX - number } else { number })
     }
 
     fn parts(&self) -> impl Iterator<Item = (&LineKey, u64, &Waiter, &UploadPart)> {
@@ -186,7 +184,7 @@ impl WriteQueue {
         while let Some(turn) = self.next_to_grant(now) {
             let (ticket, room) = self.instead_of_part(&turn.0, now).unwrap_or(turn);
             let Some(Waiter { demand, arrival, granted }) = self.remove(&ticket) else { return };
-            if granted.send(room).is_err() {
+            if self.is_left_over(&ticket.tenant, &arrival, now) || granted.send(room).is_err() {
                 continue;
             }
             self.take(&ticket.tenant, &demand, room);
@@ -204,6 +202,12 @@ impl WriteQueue {
         }
     }
 
+    /// Whether a write belongs to the backlog of a flood, which would keep the disks busy long after its end.
+    fn is_left_over(&self, tenant: &str, arrival: &Arrival, now: Instant) -> bool {
+        let is_flooded = self.accounts.get(tenant).is_some_and(|account| account.newest_first > NEWEST_FIRST_FLOODED);
+        is_flooded && arrival.part.is_none() && now >= arrival.time + FLOODED_WAIT_MAX
+    }
+
     /// Refuses the last writes of the tenant that has most, until `limit` are left. A burst that only waits for the
     /// windows of fast disks to open is not refused.
     pub fn shorten(&mut self, limit: usize, now: Instant) {
@@ -211,7 +215,7 @@ impl WriteQueue {
             let longest = self.accounts.iter().max_by_key(|(_, account)| account.waiting());
             let Some((tenant, account)) = longest else { return };
             let congested = account.ends().filter(|(line, ..)| self.disks.is_any_congested(&line.disks, now));
-            let last = congested.max_by_key(|(_, number, waiter)| account.rank(&waiter.arrival, *number, now));
+            let last = congested.max_by_key(|(line, number, _)| account.rank(line, *number));
             let Some((line, number, _)) = last else { return };
 
             let ticket = Ticket { tenant: tenant.clone(), line: line.clone(), number };
@@ -223,7 +227,7 @@ impl WriteQueue {
         let fitting = self.accounts.iter().flat_map(|(tenant, account)| {
             account.ends().filter_map(move |(line, number, waiter)| {
                 let room = self.room_for(tenant, &waiter.demand, now)?;
-                Some(((account.served, account.rank(&waiter.arrival, number, now)), tenant, line, number, room))
+                Some(((account.served, account.rank(line, number)), tenant, line, number, room))
             })
         });
         let (_, tenant, line, number, room) = fitting.min_by_key(|(order, ..)| *order)?;
@@ -242,8 +246,7 @@ impl WriteQueue {
         let progress = account.begun.progress(account.parts().map(|(.., part)| part));
         let fitting = account.parts().filter_map(|(line, number, waiter, part)| {
             let room = self.room_for(&turn.tenant, &waiter.demand, now)?;
-            let order = (progress.rank(part, line.is_retry), account.rank(&waiter.arrival, number, now));
-            Some((order, line, number, room))
+            Some(((progress.rank(part, line.is_retry), account.rank(line, number)), line, number, room))
         });
         let (_, line, number, room) = fitting.min_by_key(|(order, ..)| *order)?;
         Some((Ticket { tenant: turn.tenant.clone(), line: line.clone(), number }, room))

@@ -269,14 +269,16 @@ async fn the_backlog_of_an_overload_delays_nothing_after_thirty_seconds() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_retries_that_an_overload_leaves_behind_do_not_hold_back_new_writes() {
-    let mut model = Model::new(2, 5 * file_cost(SMALL), HEARTBEAT);
-    model.offer(Client { failed_attempts: 1, ..PATIENT }, 25, 60).await;
-    model.offer(PATIENT, 3, 8).await;
+async fn the_backlog_of_a_flood_leaves_the_disk_to_new_writes_after_ten_seconds() {
+    for failed_attempts in [0, 1] {
+        let mut model = Model::new(2, 5 * file_cost(SMALL), HEARTBEAT);
+        let flood = model.offer(Client { failed_attempts, ..PATIENT }, 25, 60).await;
+        model.offer(PATIENT, 1, 10).await;
+        let begun = flood.lock().begun;
 
-    let tally = model.offer(PATIENT, 3, 5).await;
-    sleep(3 * SECOND).await;
-    assert_eq!(tally.lock().stored, 15);
+        let tally = model.offer(PATIENT, 1, 8).await;
+        assert_eq!((flood.lock().begun - begun, tally.lock().stored), (0, 8), "attempt {failed_attempts}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
