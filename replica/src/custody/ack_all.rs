@@ -14,7 +14,8 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, NodeId, ObjectKey, Seq, UploadId};
 use holdfast_wire::object::{NewBody, Piece, PieceSource};
-use holdfast_wire::request::{Refusal, Write, WriteOutcome};
+use holdfast_wire::replication::Era;
+use holdfast_wire::request::{Write, WriteOutcome};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::Custody;
@@ -43,6 +44,8 @@ enum WrittenContent {
     Part(UploadId, u16),
     /// The write creates the key's current object from existing data.
     Object,
+    /// The write gives these keys their earlier objects.
+    Restored(Vec<ObjectKey>),
     /// The write repeats an earlier attempt, which had its own blobs.
     Earlier,
 }
@@ -50,6 +53,12 @@ enum WrittenContent {
 impl Destination {
     /// Returns `None` if the write cannot reference a blob.
     pub fn of(write: &Write) -> Option<Self> {
+        if let Write::Rewind(rewind) | Write::RestrictedRewind(rewind, _) = write {
+            let restoring = rewind.steps.iter().filter(|step| step.target.is_some());
+            let keys: Vec<ObjectKey> = restoring.map(|step| step.key.clone()).collect();
+            return Some(Self { key: keys.first()?.clone(), content: WrittenContent::Restored(keys) });
+        }
+
         let content = match (write.new_body(), write) {
             (Some(NewBody::Inline(_)), _) => return None,
             (Some(NewBody::Blob { id, .. }), _) => WrittenContent::New(*id),
@@ -66,19 +75,26 @@ impl Destination {
 
     /// The blobs of what was stored as `seq`; `None` if that has been replaced since, or they are unknown.
     fn blobs(&self, reader: &IndexReader, bucket: &Bucket, seq: Seq) -> Result<Option<Vec<BlobId>>, IndexError> {
-        let stored = match self.content {
-            WrittenContent::New(blob) => return Ok(Some(vec![blob])),
+        let pieces_of = |key: &ObjectKey, seq: Seq| -> Result<Option<Vec<Piece>>, IndexError> {
+            let object = reader.object(bucket.id, key)?.filter(|object| object.summary.seq == seq);
+            Ok(object.map(|object| object.detail.pieces))
+        };
+        let pieces = match &self.content {
+            WrittenContent::New(blob) => return Ok(Some(vec![*blob])),
             WrittenContent::Earlier => None,
             WrittenContent::Part(upload, number) => {
-                let parts = reader.list_parts(bucket.id, &self.key, upload, number.saturating_sub(1), 1)?;
-                parts.and_then(|(_, mut parts, _)| parts.pop()).map(|part| (part.seq, part.pieces))
+                let parts = reader.list_parts(bucket.id, &self.key, *upload, number.saturating_sub(1), 1)?;
+                parts.and_then(|(_, mut parts, _)| parts.pop()).filter(|part| part.seq == seq).map(|part| part.pieces)
             }
-            WrittenContent::Object => {
-                reader.object(bucket.id, &self.key)?.map(|object| (object.summary.seq, object.detail.pieces))
+            WrittenContent::Object => pieces_of(&self.key, seq)?,
+            WrittenContent::Restored(keys) => {
+                let each = keys.iter().map(|key| pieces_of(key, seq.in_era(Era::of(bucket))));
+                each.collect::<Result<Option<Vec<_>>, _>>()?.map(|pieces| pieces.concat())
             }
         };
+
         let blob = |piece: Piece| if let PieceSource::Blob(blob) = piece.source { Some(blob) } else { None };
-        Ok(stored.filter(|(found, _)| *found == seq).map(|(_, pieces)| pieces.into_iter().filter_map(blob).collect()))
+        Ok(pieces.map(|pieces| pieces.into_iter().filter_map(blob).collect()))
     }
 }
 
@@ -133,10 +149,19 @@ pub async fn wait(
     Ok(())
 }
 
-/// The keys of the objects that a write changes.
+/// The sequence number of a write of which at least a part was applied.
+pub fn applied_as(outcome: &WriteOutcome) -> Option<Seq> {
+    match outcome {
+        WriteOutcome::Stored { seq, .. } => Some(*seq),
+        WriteOutcome::Deleted { seq, keys } => keys.iter().any(Result::is_ok).then_some(*seq),
+        WriteOutcome::Refused(_) => None,
+    }
+}
+
+/// The keys of the objects that a write changes, in the order of its results.
 pub fn keys_of(write: &Write) -> Vec<ObjectKey> {
     match write {
-        Write::Delete { keys, .. } => keys.iter().filter(|it| !it.is_placeholder()).map(|it| it.key.clone()).collect(),
+        Write::Delete { keys, .. } => keys.iter().map(|it| it.key.clone()).collect(),
         Write::Amend(amend) => vec![amend.key.clone()],
         Write::Rename(rename) => vec![rename.key.clone(), rename.from_key.clone()],
         Write::CreateUpload { upload, .. } => vec![upload.key.clone()],
@@ -160,14 +185,18 @@ pub async fn check_new_shard(
     group: &RaftGroup,
     bucket: &Bucket,
     keys: &[ObjectKey],
-    outcome: &mut WriteOutcome,
+    outcome: &WriteOutcome,
     deadline: Instant,
 ) -> Result<(), CallError> {
     let holds = |shard: &RaftGroup, key: &ObjectKey| shard.index().reader().holds(bucket, key);
-    let moved: Vec<&ObjectKey> = keys.iter().filter(|key| !holds(group, key)).collect();
-    let is_refused =
-        matches!(outcome, WriteOutcome::Refused(_)) || outcome.refusals_mut().any(|it| *it == Refusal::WrongShard);
-    if moved.is_empty() || is_refused {
+    let is_applied = |position: usize| match outcome {
+        WriteOutcome::Stored { .. } => true,
+        WriteOutcome::Deleted { keys: results, .. } => results.get(position).is_none_or(Result::is_ok),
+        WriteOutcome::Refused(_) => false,
+    };
+    let applied = keys.iter().enumerate().filter(|(position, _)| is_applied(*position)).map(|(_, key)| key);
+    let moved: Vec<&ObjectKey> = applied.filter(|key| !holds(group, key)).collect();
+    if moved.is_empty() {
         return Ok(());
     }
 

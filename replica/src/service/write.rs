@@ -145,13 +145,12 @@ async fn answer_repeat(
     if ack == AckMode::All {
         let index = group.index().applied().position.map_or(0, |position| position.index);
         group.wait_for_everybody(index, deadline).await?;
-        if let (Some(destination), &WriteOutcome::Stored { seq, .. }) = (Destination::of(write), &outcome) {
+        if let Some((destination, seq)) = Destination::of(write).zip(ack_all::applied_as(&outcome)) {
             let destination = destination.of_earlier_attempt();
             let stored = CommittedWrite { bucket, destination, seq, index, holders: Vec::new() };
             ack_all::wait(&handler.custody, group, stored, deadline).await?;
         }
-        ack_all::check_new_shard(&handler.custody, group, bucket, &ack_all::keys_of(write), &mut outcome, deadline)
-            .await?;
+        ack_all::check_new_shard(&handler.custody, group, bucket, &ack_all::keys_of(write), &outcome, deadline).await?;
     }
     // A gateway's own retry brings the same blob, which has a row until it has left the trash.
     let unused_blob = match write.new_body() {
@@ -203,7 +202,7 @@ async fn propose(
             (group.propose_with(None, request, command, ack, deadline).await?, Vec::new())
         }
     };
-    let CommandOutcome::Written(mut outcome) = proposed.outcome else {
+    let CommandOutcome::Written(outcome) = proposed.outcome else {
         let reason = format!("the request id belongs to another request: {}", proposed.outcome);
         return Err(CallError::Malformed { reason });
     };
@@ -215,13 +214,13 @@ async fn propose(
         }
         (awaited, holders) = (awaited.map(Destination::of_earlier_attempt), Vec::new());
     }
-    if let (Some(destination), WriteOutcome::Stored { seq, .. }) = (awaited, &outcome)
+    if let Some((destination, seq)) = awaited.zip(ack_all::applied_as(&outcome))
         && !PlantedBug::AllIsMajority.is_planted()
     {
-        let stored = CommittedWrite { bucket, destination, seq: *seq, index: proposed.index, holders };
+        let stored = CommittedWrite { bucket, destination, seq, index: proposed.index, holders };
         Box::pin(ack_all::wait(&handler.custody, group, stored, deadline)).await?;
     }
-    ack_all::check_new_shard(&handler.custody, group, bucket, &keys, &mut outcome, deadline).await?;
+    ack_all::check_new_shard(&handler.custody, group, bucket, &keys, &outcome, deadline).await?;
     Ok(Committed { outcome, ack: proposed.ack, is_repeat })
 }
 

@@ -1,10 +1,13 @@
 //! Voters change only when the new ones have the blobs, and `ack=all` waits for every voter's copy.
 
 use holdfast_wire::bucket::AckMode;
+use holdfast_wire::configuration::BucketChange;
+use holdfast_wire::history::{HistoryChange, Rewind, RewindStep};
 use holdfast_wire::id::Epoch;
 use holdfast_wire::request::RenameObject;
 
 use super::custody::{A_WHILE, CHILD, SHARD, SPLIT, Stand, body, soon};
+use super::history::{WINDOW, configure};
 use super::*;
 use crate::coordinator::{propose, push};
 use crate::group::Holders;
@@ -173,6 +176,29 @@ async fn ack_all_waits_for_the_bytes_of_uploads_and_of_writes_that_name_older_bl
 }
 
 #[tokio::test(start_paused = true)]
+async fn ack_all_waits_for_the_bytes_that_a_rewind_restores() {
+    let stand = Stand::start(4, NodeConfig::default()).await;
+    configure(&stand.cluster, &stand.bucket, BucketChange::History(HistoryChange::Extend(WINDOW))).await;
+    let (bucket, key): (_, ObjectKey) = (stand.bucket.id, stand.key.parse().unwrap());
+    let seq = || stand.leader().unwrap().index().reader().object(bucket, &key).unwrap().map(|it| it.summary.seq);
+    let target = seq();
+    stand.cluster.put(bucket, &stand.key, b"newer").await;
+    let blocked = stand.deprive(&[3], &[SHARD]).await;
+
+    let step = RewindStep { key: key.clone(), current: seq(), target };
+    let write = Write::Rewind(Rewind { bucket, undo_ms: 0, steps: vec![step] });
+    let write = WriteRequest { ack: Some(AckMode::All), deadline_ms: 2000, ..write_request(SHARD, write) };
+    let service = stand.cluster.nodes[1].as_ref().unwrap().service();
+    let attempt = async || service.call(Request::Write(write.clone()), Body::empty()).await.map(|(it, _)| it);
+    let answer = attempt().await;
+    assert!(matches!(answer, Err(CallError::Unknown { .. })), "{answer:?}");
+
+    drop(blocked);
+    let answer = attempt().await;
+    assert!(answer.is_ok() && stand.has(3, SHARD), "{answer:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn ack_all_does_not_overlook_a_voter_that_has_left_only_the_parent_of_a_split() {
     let stand = Stand::start(4, NodeConfig::default()).await;
     stand.isolate(3, true);
@@ -198,7 +224,7 @@ async fn ack_all_does_not_overlook_a_voter_that_has_left_only_the_parent_of_a_sp
     }
 }
 
-/// The snapshot has passed the write's entry, but covers only the half that the parent has kept.
+/// The snapshot would pass the write's entry, but covers only the half that the parent has kept.
 #[tokio::test(start_paused = true)]
 async fn ack_all_is_not_met_by_a_snapshot_of_the_parent_of_a_split() {
     let mut stand = Stand::start(4, NodeConfig { log_retain_entries: 2, ..NodeConfig::default() }).await;
@@ -231,7 +257,7 @@ async fn ack_all_is_not_met_by_a_snapshot_of_the_parent_of_a_split() {
     let answer = attempt.await.unwrap().map(|(response, _)| response);
 
     let has_child = stand.cluster.host(3).group(CHILD).is_ok_and(|child| child.applied() > 0);
-    assert!(stand.cluster.group(3).unwrap().index().last_split().is_some(), "no snapshot has arrived: {answer:?}");
+    assert!(stand.cluster.host(3).group(CHILD).is_ok(), "no snapshot was offered: {answer:?}");
     assert!(has_child || matches!(answer, Err(CallError::Unknown { .. })), "{answer:?}");
 }
 

@@ -8,10 +8,10 @@ use holdfast_wire::usage::Quota;
 
 use super::*;
 
-const WINDOW: HistoryWindow = HistoryWindow { days: 1, day_ms: 86_400_000 };
+pub(super) const WINDOW: HistoryWindow = HistoryWindow { days: 1, day_ms: 86_400_000 };
 const PAUSE: Duration = Duration::from_secs(2);
 
-async fn configure(cluster: &Cluster, bucket: &Bucket, change: BucketChange) {
+pub(super) async fn configure(cluster: &Cluster, bucket: &Bucket, change: BucketChange) {
     let change = RootRequest::ChangeBucket { request: request_id(), name: bucket.name.clone(), change };
     cluster.ask(Request::Root(change)).await;
     sleep(PAUSE).await;
