@@ -8,13 +8,14 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use holdfast_wire::id::BlobId;
+use holdfast_wire::placement::HashRange;
 
 use super::chunk::{self, put_row};
 use super::engine::{Durability, KeySpace, Mutation};
 use super::key::{self, PREFIX, Suffix, Table};
 use super::pending::SnapshotDifference;
 use super::reader::IndexReader;
-use super::record::{self, ApplyProgress};
+use super::record::{self, ApplyProgress, ShardRecord};
 use super::requests::Requests;
 use super::resident::Resident;
 use super::rows::{GroupRows, read};
@@ -108,6 +109,7 @@ pub struct Installer {
     batch_bytes: usize,
     applied: Option<Bytes>,
     format: u8,
+    range: Option<HashRange>,
     /// The blobs so far; `None` if their rows have to be counted afterwards.
     count: Option<BlobCount>,
     /// `None` if every blob has to be compared with the disk afterwards.
@@ -126,6 +128,7 @@ impl Installer {
             batch_bytes: 0,
             applied: None,
             format: 1,
+            range: None,
             count,
             difference: None,
         }
@@ -154,6 +157,9 @@ impl Installer {
             if space == KeySpace::Records && suffix[..] == key::table(Table::Format)[..] {
                 self.format = read(&suffix, record::decode(&value))?;
             }
+            if space == KeySpace::Records && suffix[..] == key::table(Table::Shard)[..] {
+                self.range = Some(read::<ShardRecord>(&suffix, record::decode(&value))?.range);
+            }
             if space == KeySpace::Records && suffix.first() == Some(&(Table::Blobs as u8)) {
                 let row = key::read_id(&suffix).map(BlobId).zip(record::decode(&value).ok());
                 self.count = self.count.zip(row).and_then(|(count, (blob, row))| count.walk(blob, row));
@@ -179,6 +185,11 @@ impl Installer {
     /// The format version that the rows received so far require.
     pub fn format(&self) -> u8 {
         self.format
+    }
+
+    /// The shard's range in the rows received so far.
+    pub fn range(&self) -> Option<HashRange> {
+        self.range
     }
 
     /// Durably activates the snapshot and returns the group's new applied state.

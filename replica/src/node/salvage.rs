@@ -194,7 +194,7 @@ impl Salvage {
             next.extend(index.last_split().into_iter().flat_map(|split| group.0 + 1..=split.child.0).map(GroupId));
             let absent = self.absent_blobs(&index, &source.log, SalvageMode::Preview).await?;
             if let Some(held) = groups.iter_mut().find(|held| held.group == group) {
-                held.copy = Some(source.newest(group)?);
+                held.copy = Some(source.newest(index.group())?);
                 held.source = imported_bytes.map(|_| source.data.clone());
                 held.missing_blobs = absent.missing.len() as u64;
             }

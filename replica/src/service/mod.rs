@@ -8,6 +8,7 @@ mod feed;
 mod format;
 mod history;
 mod join;
+mod missed_split;
 mod object_body;
 mod peer;
 mod place;

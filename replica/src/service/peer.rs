@@ -17,7 +17,7 @@ use holdfast_wire::service::Body;
 use holdfast_wire::transport::{CALL, HEARTBEATS, decode, encode, read_call, serve_heartbeats};
 use tokio::time::Instant;
 
-use super::{Handler, backup, format, place, purged, snapshot, upload};
+use super::{Handler, backup, format, missed_split, place, purged, snapshot, upload};
 use crate::blob::{StoredBlob, peer as blob_peer, verbatim};
 use crate::coordinator::inventory::inventory;
 use crate::coordinator::uploads::abort_batch;
@@ -241,6 +241,9 @@ async fn append(handler: Arc<Handler>, head: Bytes, payload: Body) -> PeerRespon
     let group = handler.member.running().get_soon(head.group).await?;
     let positions = head.previous.into_iter().chain(head.entries.iter().map(|(position, _)| *position));
     handler.divergence.compare(&group, head.ballot, positions)?;
+    if head.previous.is_some() {
+        missed_split::check_may_append(&handler.member, &group)?;
+    }
     let payload = group.arrivals.watch(payload).collect(ENTRIES_MAX).await?;
     let _storing = (!head.entries.is_empty()).then(|| group.arrivals.begin_storing());
     let answer = group.append(head.request(payload)?).await?;

@@ -11,6 +11,7 @@ use openraft::storage::Snapshot;
 use tokio::time::timeout;
 
 use super::Handler;
+use super::missed_split::{mapped_range, wait_for_new_shards};
 use crate::custody::pending;
 use crate::position::Ballot;
 use crate::protocol::SnapshotHead;
@@ -26,6 +27,7 @@ pub async fn receive(handler: &Handler, head: SnapshotHead, payload: Body) -> Re
     let group = handler.member.group(head.group)?;
     handler.divergence.compare(&group, head.ballot, [head.applied])?;
     let members = MemberSets::decode(&head.members).map_err(|error| unavailable(&error))?;
+    wait_for_new_shards(&handler.member, &group, mapped_range(&handler.member, head.group)).await?;
     tracing::info!(group = %head.group, upto = head.applied.index, "receiving a snapshot");
     let mut installer = pending::snapshot::install(&group).await;
     let mut bytes = Unframer::new(payload.stream);
@@ -52,6 +54,8 @@ pub async fn receive(handler: &Handler, head: SnapshotHead, payload: Body) -> Re
     if !buffer.is_empty() {
         return Err(CallError::Malformed { reason: "the snapshot ends in a truncated chunk".to_owned() });
     }
+    // The map may have been older than the snapshot.
+    wait_for_new_shards(&handler.member, &group, installer.range()).await?;
     let snapshot = Snapshot {
         meta: openraft::alias::SnapshotMetaOf::<Types> {
             last_log_id: Some(types::log_id(head.applied)),

@@ -90,8 +90,7 @@ impl SplitBuilder {
             .and_then(|range| range.cut(split.at))
             .ok_or(IndexError::Corrupt { table: Table::Split as u8 })?;
         let generation = inner.generations.fetch_add(1, Ordering::Relaxed) + 1;
-        let known = inner.engine.get(KeySpace::Records, &key::pointer(split.child))?.is_some()
-            && !PlantedBug::BornTwice.is_planted();
+        let known = index.is_claimed(split.child)? && !PlantedBug::BornTwice.is_planted();
         let mut highest = 0;
         if !known {
             // An earlier run of the process may have left a partial copy.
@@ -259,6 +258,14 @@ pub fn is_in_force(engine: &dyn Engine, group: GroupId) -> Result<bool, IndexErr
     Ok(rows.get(&key::table(Table::Applied))?.is_some())
 }
 
+/// Undoes the [claim](Index::claim) of a group that has stayed empty and does not run, so that a split can fill it.
+pub fn release_claim(engine: &dyn Engine, group: GroupId) -> Result<(), IndexError> {
+    if !is_in_force(engine, group)? {
+        engine.write(vec![Mutation::Remove(KeySpace::Records, key::pointer(group))], Durability::Synced)?;
+    }
+    Ok(())
+}
+
 impl Index {
     /// Performs one step of preparing the planned split, if there is one, and returns the progress.
     pub fn prepare(&self) -> Result<Option<Prepared>, IndexError> {
@@ -302,6 +309,27 @@ impl Index {
     /// later, while replaying its log, then does not overwrite the group.
     pub fn claim(&self) -> Result<(), IndexError> {
         if self.applied().position.is_none() { self.clear() } else { Ok(()) }
+    }
+
+    /// Whether this node has, or has had, the shard `child`. No split of this shard creates it then.
+    pub fn is_claimed(&self, child: GroupId) -> Result<bool, IndexError> {
+        Ok(self.0.engine.get(KeySpace::Records, &key::pointer(child))?.is_some())
+    }
+
+    /// [Claims](Self::claim) a shard whose split this one has yet to apply. The locks keep the two from overlapping.
+    pub fn claim_child(&self, child: GroupId) -> Result<(), IndexError> {
+        let mut writer = self.0.writer.lock();
+        let mut halving = self.0.halving.lock();
+        if self.is_claimed(child)? {
+            return Ok(());
+        }
+
+        if let Some(mut builder) = halving.take_if(|builder| builder.split.child == child) {
+            // The child's own index deletes the rows that were prepared for it.
+            builder.halves[1].known = true;
+            self.give_up(&mut writer, Some(builder));
+        }
+        Self::open(self.0.engine.clone(), child)?.claim()
     }
 
     /// The last split of this shard that this node has applied.

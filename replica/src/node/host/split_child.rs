@@ -47,15 +47,14 @@ impl HostedGroups {
     }
 
     /// Whether a shard on this node still holds the range that the map assigns to a younger one. That shard lags and
-    /// will split the younger one off itself, unless it has removed this node. An empty replica in its place could
-    /// outvote those that have the data.
+    /// will split the younger one off itself, unless it has removed this node or has claimed it for a snapshot. An
+    /// empty replica in its place could outvote those that have the data.
     pub(super) fn will_split_off(&self, place: &GroupPlacement) -> bool {
         let Some(range) = place.range.filter(|_| !PlantedBug::BornEmpty.is_planted()) else { return false };
         let holds = |group: &Arc<RaftGroup>| group.index().range().is_some_and(|held| held.contains(range.first));
-        self.member
-            .groups()
-            .iter()
-            .any(|group| group.id() < place.group && holds(group) && self.dismissed_at(group).is_none())
+        let has_claimed = |group: &RaftGroup| group.index().is_claimed(place.group).unwrap_or(false);
+        let creates = |group: &RaftGroup| self.dismissed_at(group).is_none() && !has_claimed(group);
+        self.member.groups().iter().any(|group| group.id() < place.group && holds(group) && creates(group))
     }
 
     /// Starts a shard's log at the entry that split it off, if it has no log yet. The vote is for the leader that wrote

@@ -45,16 +45,14 @@ impl Salvage {
     }
 
     /// Adds the splits that any directory knows to `map`, and splits every replica that has missed one. Such a replica
-    /// may have all that is left of the new shard. The preview leaves out the directory that is salvaged.
+    /// may have all that is left of the new shard. The preview splits none in the directory that is salvaged.
     pub(super) fn settle_splits(&self, mut map: ShardMap, mode: SalvageMode) -> Result<ShardMap, SalvageError> {
         let now_ms = self.seams.clock.unix_millis();
         loop {
             let known = map.groups.len();
-            if mode == SalvageMode::Founding {
-                self.own.settle_splits(&mut map, now_ms)?;
-            }
+            self.own.settle_splits(&mut map, now_ms, mode)?;
             for other in &self.other_replicas {
-                self.unless_unreadable(other, other.settle_splits(&mut map, now_ms));
+                self.unless_unreadable(other, other.settle_splits(&mut map, now_ms, SalvageMode::Founding));
             }
             if map.groups.len() == known {
                 return Ok(map);
@@ -93,7 +91,7 @@ impl Salvage {
         }
 
         let own = match (own, range) {
-            (None, Some(range)) if mode == SalvageMode::Preview && !self.others.is_empty() => self.unsplit(range)?,
+            (None, Some(range)) if mode == SalvageMode::Preview => self.unsplit(range)?,
             (own, _) => own,
         };
         Ok(own.map(|index| NewestReplica { source: &self.own, index, imported_bytes: None }))

@@ -8,10 +8,10 @@ use holdfast_wire::id::GroupId;
 use holdfast_wire::placement::ShardMap;
 use holdfast_wire::split::Split;
 
-use super::{READ, SalvageError};
+use super::{READ, SalvageError, SalvageMode};
 use crate::index::command::{Command, CommandOutcome, Envelope};
 use crate::index::engine::Engine;
-use crate::index::{CommittedEntry, Index, IndexError};
+use crate::index::{CommittedEntry, Index, IndexError, release_claim};
 use crate::log::Log;
 use crate::position::Position;
 use crate::raft::types;
@@ -42,14 +42,15 @@ impl StoredReplicas {
     }
 
     /// Makes the shard map and the shards agree on every split that either knows about, and cancels splits that were
-    /// only planned. The logs of root and of a shard may have stopped on different sides of a split.
-    pub fn settle_splits(&self, map: &mut ShardMap, now_ms: u64) -> Result<(), SalvageError> {
+    /// only planned. The logs of root and of a shard may have stopped on different sides of a split. A preview changes
+    /// only the map.
+    pub fn settle_splits(&self, map: &mut ShardMap, now_ms: u64, mode: SalvageMode) -> Result<(), SalvageError> {
         let mut next: BTreeSet<GroupId> = map.shards().map(|place| place.group).chain(self.log.groups()).collect();
         next.remove(&GroupId::ROOT);
         // Ids increase over time, so parents come before their children, and children come in order of creation.
         while let Some(group) = next.pop_first() {
             let failed = |source| SalvageError::Index { group, source };
-            let Some(index) = self.applied(group, true)? else { continue };
+            let Some(index) = self.applied(group, mode == SalvageMode::Founding)? else { continue };
             if let Some(((parent, _), range)) = index.lineage().parent.zip(index.range()) {
                 map.divide(Split { parent, child: group, at: range.first });
             }
@@ -58,12 +59,17 @@ impl StoredReplicas {
                 // Earlier children are not recorded here, so try every id in between.
                 next.extend((group.0 + 1..=split.child.0).map(GroupId));
             }
+            if mode == SalvageMode::Preview {
+                continue;
+            }
+
             let apply = |command| apply_one(&index, command, now_ms).map_err(failed);
             if let Some(Split { child, .. }) = index.planned() {
                 apply(Command::DropSplit { child })?;
             }
             for (child, at) in map.groups.iter().filter_map(|place| Some((place.group, place.range?.first))) {
                 if index.range().is_some_and(|held| held.cut(at).is_some()) {
+                    release_claim(&*self.engine, child).map_err(failed)?;
                     apply(Command::PlanSplit(Split { parent: group, child, at }))?;
                     apply(Command::Split { child, round: 0 })?;
                 }

@@ -28,6 +28,7 @@ mod life;
 mod listing;
 mod long_appends;
 mod lost_files;
+mod missed_split;
 mod modes;
 mod progress;
 mod quiescing;

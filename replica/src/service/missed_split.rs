@@ -1,0 +1,81 @@
+//! Lets a voter that has missed a split keep the half that has moved, until it has the new shard.
+//!
+//! A snapshot of the parent lacks that half, and the voter's rows may be the last ones of a write with `ack=all`. The new
+//! shard therefore starts empty and gets its own snapshot first. The parent takes no entries in the meantime, because
+//! applying the split would discard the half too.
+
+use std::time::Duration;
+
+use holdfast_wire::error::CallError;
+use holdfast_wire::id::GroupId;
+use holdfast_wire::placement::HashRange;
+use holdfast_wire::pressure::PROGRESS_TIMEOUT;
+use tokio::time::{Instant, sleep};
+
+use crate::group::RaftGroup;
+use crate::member::Member;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The range that the map gives to a shard.
+pub fn mapped_range(member: &Member, shard: GroupId) -> Option<HashRange> {
+    member.layout().map.group(shard)?.range
+}
+
+/// Waits until a snapshot may reduce the shard to the range `kept`.
+pub async fn wait_for_new_shards(
+    member: &Member,
+    parent: &RaftGroup,
+    kept: Option<HashRange>,
+) -> Result<(), CallError> {
+    let deadline = Instant::now() + PROGRESS_TIMEOUT / 2;
+    loop {
+        let missing = missing_shards(member, parent, kept);
+        let Some(shard) = missing.first() else { return Ok(()) };
+        if Instant::now() >= deadline {
+            tracing::info!(group = %parent.id(), %shard, "a snapshot waits for a shard that was split off");
+            return Err(not_arrived(*shard));
+        }
+
+        // The entries that remain to be applied may include the split.
+        if parent.log().state().committed.is_none_or(|committed| committed.index <= parent.applied()) {
+            let mut children = missing.iter().filter(|shard| **shard > parent.id());
+            children.try_for_each(|child| parent.index().claim_child(*child)).map_err(CallError::unavailable)?;
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Fails while a shard that was split off is waiting for its snapshot.
+pub fn check_may_append(member: &Member, parent: &RaftGroup) -> Result<(), CallError> {
+    for shard in missing_shards(member, parent, mapped_range(member, parent.id())) {
+        if parent.index().is_claimed(shard).map_err(CallError::unavailable)? {
+            return Err(not_arrived(shard));
+        }
+    }
+    Ok(())
+}
+
+/// The shards of this node that have a part of the parent's range outside `kept`, and that it does not hold yet. The
+/// parent itself is listed while the map lacks the split.
+fn missing_shards(member: &Member, parent: &RaftGroup, kept: Option<HashRange>) -> Vec<GroupId> {
+    let halves = parent.index().range().zip(kept).and_then(|(held, kept)| held.cut(kept.last.checked_add(1)?));
+    let votes = || parent.voter_sets().iter().any(|voters| voters.contains(&member.id().0));
+    let Some((_, moved)) = halves.filter(|_| votes()) else { return Vec::new() };
+
+    let layout = member.layout();
+    if layout.map.group(parent.id()).is_none() {
+        return vec![parent.id()];
+    }
+
+    let younger = member.groups().into_iter().filter(|shard| shard.id() > parent.id());
+    let held: Vec<HashRange> = younger.filter_map(|shard| shard.index().range()).collect();
+    let is_held = |range: HashRange| held.iter().any(|held| held.contains(range.first) && held.contains(range.last));
+    let is_missing = |range: HashRange| range.meets(&moved) && !is_held(range);
+    let own = layout.map.shards().filter(|place| place.voters.contains(&member.id()));
+    own.filter(|place| place.range.is_some_and(is_missing)).map(|place| place.group).collect()
+}
+
+fn not_arrived(shard: GroupId) -> CallError {
+    CallError::unavailable(format!("this node has missed a split, and is waiting for shard {shard}"))
+}
