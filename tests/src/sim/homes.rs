@@ -50,10 +50,6 @@ impl WorstLoss {
     pub fn is_worse_than(self, other: Self) -> bool {
         self.zone > other.zone || self.machine > other.machine
     }
-
-    fn at_least(self, other: Self) -> Self {
-        Self { zone: self.zone.max(other.zone), machine: self.machine.max(other.machine) }
-    }
 }
 
 pub fn worst_loss(cluster: &Cluster, voters: &[NodeId]) -> WorstLoss {
@@ -96,8 +92,9 @@ fn spreads(
     let is_better = |spare: &NodeId| {
         let voters: Vec<_> =
             place.voters.iter().map(|voter| if *voter == newcomer { *spare } else { *voter }).collect();
-        let other = worst_loss(cluster, &voters);
-        !other.is_worse_than(loss) && loss.is_worse_than(other.at_least(worst_loss(cluster, before)))
+        let [other, former] = [&voters[..], before].map(|voters| worst_loss(cluster, voters));
+        let unavoidable = WorstLoss { zone: other.zone.max(former.zone), machine: other.machine.max(former.machine) };
+        !other.is_worse_than(loss) && loss.is_worse_than(unavoidable)
     };
     match layout.nodes.iter().map(|node| node.id).filter(is_spare).find(is_better) {
         Some(better) => Err(format!(

@@ -134,7 +134,7 @@ fn false_claims(
         let claim = "is said to lack an unreachable blob, but the live nodes rebuild every blob";
         claims.push((claim.to_owned(), RETRIED_MS));
     }
-    let has_waited = cluster.now_ms() >= machine.started_ms + ANNOUNCED_MS;
+    let has_waited = cluster.now_ms() >= machine.started_ms + ANNOUNCED_MS || status.nodes.iter().any(|it| !it.alive);
     let can_know = view.leader.is_some() && status.has_majority(view) && has_waited;
     // The node cannot know of a file that has vanished until it looks for it.
     for blob in blobs().filter(|blob| !machine.has_file(group, *blob) && !cluster.decayed.contains(blob)) {

@@ -1,5 +1,7 @@
 //! Wall clocks that go wrong, and a true time that leaps forward.
 
+use std::collections::BTreeSet;
+
 use super::processes::black_out;
 use super::{Fault, Strike, running};
 use crate::sim::cluster::{Cluster, name};
@@ -69,11 +71,12 @@ impl Strike<'_, '_> {
     }
 }
 
-/// Between faults, a clock stays wrong only while enough nodes, each on its own machine, outvote it.
+/// Between faults, a clock stays wrong only while enough physical machines outvote it, so that writes resume.
 pub(super) fn correct(cluster: &Cluster) {
     let Some(wrong) = cluster.machines.iter().find(|machine| machine.clock.is_wrong()) else { return };
     let members = cluster.enabled_machines().filter(|at| !cluster.statuses(*at).is_empty());
-    if cluster.plan.domain(0)[1].is_some() || 2 * members.count() <= cluster.machines.len() + 2 {
+    let machines: BTreeSet<_> = members.map(|at| cluster.plan.domain(at)[1].map_or(at, usize::from)).collect();
+    if 2 * machines.len() <= cluster.machines.len() + 2 {
         wrong.clock.jump(0);
         cluster.journal.note("the clocks are corrected");
     }
