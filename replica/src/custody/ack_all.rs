@@ -142,7 +142,9 @@ pub async fn wait(
     // A report covers only the range that the shard holds afterwards.
     if reported {
         group.confirm(deadline).await.map_err(|_| unknown("the leader may have changed"))?;
-        if !group.index().reader().holds(bucket, &destination.key) {
+        // The keys of a rewind may have been refused, so they are left to `check_new_shard`.
+        let is_rewind = matches!(destination.content, WrittenContent::Restored(_));
+        if !is_rewind && !group.index().reader().holds(bucket, &destination.key) {
             return Err(unknown("the shard was split before every voter had the data"));
         }
     }

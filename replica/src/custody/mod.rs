@@ -27,6 +27,7 @@ pub(crate) mod fetch;
 pub(crate) mod handover;
 pub(crate) mod holders;
 pub(crate) mod intact;
+pub(crate) mod missed_split;
 pub(crate) mod missing;
 pub(crate) mod pending;
 pub(crate) mod probe;

@@ -8,7 +8,6 @@ mod feed;
 mod format;
 mod history;
 mod join;
-mod missed_split;
 mod object_body;
 mod peer;
 mod place;

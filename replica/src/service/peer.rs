@@ -17,12 +17,12 @@ use holdfast_wire::service::Body;
 use holdfast_wire::transport::{CALL, HEARTBEATS, decode, encode, read_call, serve_heartbeats};
 use tokio::time::Instant;
 
-use super::{Handler, backup, format, missed_split, place, purged, snapshot, upload};
+use super::{Handler, backup, format, place, purged, snapshot, upload};
 use crate::blob::{StoredBlob, peer as blob_peer, verbatim};
 use crate::coordinator::inventory::inventory;
 use crate::coordinator::uploads::abort_batch;
 use crate::custody::pending::spot_check;
-use crate::custody::{fetch, holders, intact, missing, probe, report, share, survey, verification};
+use crate::custody::{fetch, holders, intact, missed_split, missing, probe, report, share, survey, verification};
 use crate::erasure::recode::confirm;
 use crate::erasure::{assemble, restore};
 use crate::index::command::CommandOutcome;

@@ -11,7 +11,7 @@ use openraft::storage::Snapshot;
 use tokio::time::timeout;
 
 use super::Handler;
-use super::missed_split::{mapped_range, wait_for_new_shards};
+use crate::custody::missed_split::{mapped_range, wait_for_new_shards};
 use crate::custody::pending;
 use crate::position::Ballot;
 use crate::protocol::SnapshotHead;

@@ -332,6 +332,15 @@ impl Index {
         Self::open(self.0.engine.clone(), child)?.claim()
     }
 
+    /// Plans a split outside the log, also for a child that is older than the last one. No group may be running on the
+    /// index.
+    pub fn force_plan(&self, split: Split, now_ms: u64) -> Result<(), IndexError> {
+        self.edit(now_ms, |draft| {
+            draft.plan(Some(split));
+            Ok(())
+        })
+    }
+
     /// The last split of this shard that this node has applied.
     pub fn last_split(&self) -> Option<Split> {
         let resident = &self.0.state.read().resident;

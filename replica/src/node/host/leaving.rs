@@ -11,7 +11,7 @@ use holdfast_wire::planted::PlantedBug;
 
 use super::hosted::{HostedGroups, LeavingGroups};
 use crate::blob::DeletionProof;
-use crate::custody::{ProofError, pending, proof};
+use crate::custody::{ProofError, missed_split, pending, proof};
 use crate::group::{FormerGroup, RaftGroup};
 use crate::index::Index;
 use crate::position::{Ballot, Position};
@@ -33,6 +33,10 @@ impl GroupWorker for GroupLeaver {
     async fn work(&self, group: &Arc<RaftGroup>, activity: &Activity) {
         let hosted = &self.0;
         let Some(at) = hosted.dismissed_at(group) else { return };
+        if let Some(shard) = missed_split::awaited_shard(&hosted.member, group) {
+            return activity.progress(format!("group {}: waiting for shard {shard}, which was split off", group.id()));
+        }
+
         let last = group.log().state().last;
         activity.progress(format!("group {}: waiting for the handover", group.id()));
         let proof = match proof::handed_over(&hosted.custody, group.id()).await {

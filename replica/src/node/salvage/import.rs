@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use holdfast_wire::id::GroupId;
 use holdfast_wire::placement::{HashRange, ShardMap};
+use holdfast_wire::split::Split;
 
 use super::replicas::StoredReplicas;
 use super::{Salvage, SalvageError, SalvageMode, directories};
@@ -47,17 +48,28 @@ impl Salvage {
     /// Adds the splits that any directory knows to `map`, and splits every replica that has missed one. Such a replica
     /// may have all that is left of the new shard. The preview splits none in the directory that is salvaged.
     pub(super) fn settle_splits(&self, mut map: ShardMap, mode: SalvageMode) -> Result<ShardMap, SalvageError> {
-        let now_ms = self.seams.clock.unix_millis();
-        loop {
+        let ranges = loop {
             let known = map.groups.len();
-            self.own.settle_splits(&mut map, now_ms, mode)?;
+            let mut ranges = self.own.find_splits(&mut map, mode == SalvageMode::Founding)?;
             for other in &self.other_replicas {
-                self.unless_unreadable(other, other.settle_splits(&mut map, now_ms, SalvageMode::Founding));
+                ranges.extend(self.unless_unreadable(other, other.find_splits(&mut map, true)).into_iter().flatten());
             }
             if map.groups.len() == known {
-                return Ok(map);
+                break ranges;
             }
+        };
+        for (group, range) in ranges {
+            add_unknown_neighbor(&mut map, group, range);
         }
+
+        let now_ms = self.seams.clock.unix_millis();
+        if mode == SalvageMode::Founding {
+            self.own.split_as_in(&map, now_ms)?;
+        }
+        for other in &self.other_replicas {
+            self.unless_unreadable(other, other.split_as_in(&map, now_ms));
+        }
+        Ok(map)
     }
 
     /// The newest readable replica of the group with this `range`. Among equals, it is that of the salvaged directory.
@@ -138,5 +150,15 @@ impl Salvage {
     fn unless_unreadable<T>(&self, other: &StoredReplicas, result: Result<T, SalvageError>) -> Option<T> {
         let warning = |error| format!("a replica in {} is left out: {error}", other.data.display());
         result.map_err(|error| self.warnings.lock().insert(warning(error))).ok()
+    }
+}
+
+/// If the map gives `group` more than its replica holds, the rest belongs to an older shard that no directory knows. That
+/// shard gets the nearest unused ID.
+fn add_unknown_neighbor(map: &mut ShardMap, group: GroupId, held: HashRange) {
+    let is_wider = map.group(group).and_then(|place| place.range).is_some_and(|range| range.last > held.last);
+    let unused = (1..group.0).rev().map(GroupId).find(|id| map.group(*id).is_none());
+    if let Some(child) = unused.filter(|_| is_wider) {
+        map.divide(Split { parent: group, child, at: held.last + 1 });
     }
 }

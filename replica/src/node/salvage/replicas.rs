@@ -5,10 +5,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use holdfast_wire::id::GroupId;
-use holdfast_wire::placement::ShardMap;
+use holdfast_wire::placement::{HashRange, ShardMap};
 use holdfast_wire::split::Split;
 
-use super::{READ, SalvageError, SalvageMode};
+use super::{READ, SalvageError};
 use crate::index::command::{Command, CommandOutcome, Envelope};
 use crate::index::engine::Engine;
 use crate::index::{CommittedEntry, Index, IndexError, release_claim};
@@ -41,16 +41,15 @@ impl StoredReplicas {
         Ok(self.end(&parent)?.into_iter().chain(applied).min())
     }
 
-    /// Makes the shard map and the shards agree on every split that either knows about, and cancels splits that were
-    /// only planned. The logs of root and of a shard may have stopped on different sides of a split. A preview changes
-    /// only the map.
-    pub fn settle_splits(&self, map: &mut ShardMap, now_ms: u64, mode: SalvageMode) -> Result<(), SalvageError> {
+    /// Adds the splits that the replicas know to `map`, and returns the range of each. The logs of root and of a shard
+    /// may have stopped on different sides of a split. `all` is that of [`applied`](Self::applied).
+    pub fn find_splits(&self, map: &mut ShardMap, all: bool) -> Result<Vec<(GroupId, HashRange)>, SalvageError> {
         let mut next: BTreeSet<GroupId> = map.shards().map(|place| place.group).chain(self.log.groups()).collect();
         next.remove(&GroupId::ROOT);
+        let mut ranges = Vec::new();
         // Ids increase over time, so parents come before their children, and children come in order of creation.
         while let Some(group) = next.pop_first() {
-            let failed = |source| SalvageError::Index { group, source };
-            let Some(index) = self.applied(group, mode == SalvageMode::Founding)? else { continue };
+            let Some(index) = self.applied(group, all)? else { continue };
             if let Some(((parent, _), range)) = index.lineage().parent.zip(index.range()) {
                 map.divide(Split { parent, child: group, at: range.first });
             }
@@ -59,18 +58,30 @@ impl StoredReplicas {
                 // Earlier children are not recorded here, so try every id in between.
                 next.extend((group.0 + 1..=split.child.0).map(GroupId));
             }
-            if mode == SalvageMode::Preview {
-                continue;
-            }
+            ranges.extend(index.range().map(|range| (group, range)));
+        }
+        Ok(ranges)
+    }
 
+    /// Splits each replica that is wider than in `map`, and cancels splits that were only planned.
+    pub fn split_as_in(&self, map: &ShardMap, now_ms: u64) -> Result<(), SalvageError> {
+        let mut starts: Vec<_> = map.shards().filter_map(|place| Some((place.range?.first, place.group))).collect();
+        starts.sort_unstable();
+
+        // A younger shard has newer rows, so it is the first to supply the shards in its range.
+        for group in map.groups.iter().rev().filter(|place| place.range.is_some()).map(|place| place.group) {
+            let failed = |source| SalvageError::Index { group, source };
+            let Some(index) = self.applied(group, true)? else { continue };
             let apply = |command| apply_one(&index, command, now_ms).map_err(failed);
             if let Some(Split { child, .. }) = index.planned() {
                 apply(Command::DropSplit { child })?;
             }
-            for (child, at) in map.groups.iter().filter_map(|place| Some((place.group, place.range?.first))) {
+
+            // A split discards the half of a child that exists, so each half must be the range of one shard.
+            for &(at, child) in starts.iter().rev() {
                 if index.range().is_some_and(|held| held.cut(at).is_some()) {
                     release_claim(&*self.engine, child).map_err(failed)?;
-                    apply(Command::PlanSplit(Split { parent: group, child, at }))?;
+                    index.force_plan(Split { parent: group, child, at }, now_ms).map_err(failed)?;
                     apply(Command::Split { child, round: 0 })?;
                 }
             }

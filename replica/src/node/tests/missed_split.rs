@@ -1,7 +1,7 @@
 //! A voter has missed a split, and the parent's log no longer reaches back to it.
 
 use super::*;
-use crate::index::Index;
+use crate::index::{Index, IndexSnapshot};
 
 const PARENT: GroupId = GroupId(1);
 const CHILD: GroupId = GroupId(3);
@@ -41,13 +41,15 @@ async fn after_a_missed_split() -> (Cluster, BucketId) {
     (cluster, bucket)
 }
 
-#[tokio::test(start_paused = true)]
-async fn its_disk_keeps_the_moved_half_while_only_the_leader_of_the_parent_reaches_it() {
-    let (mut cluster, bucket) = after_a_missed_split().await;
-    cluster.net.heal(&name(0), &name(2));
-    sleep(Duration::from_secs(30)).await;
+/// Installs a snapshot in the engine of node 2, which is down.
+fn install(cluster: &Cluster, shard: GroupId, snapshot: &IndexSnapshot) {
+    let index = Index::open(cluster.engines[2].clone(), shard).unwrap();
+    let mut installer = index.install();
+    snapshot.chunks().for_each(|rows| installer.push(rows.unwrap()).unwrap());
+    installer.finish().unwrap();
+}
 
-    cluster.lose_all_but(2);
+async fn salvage_and_read_all(cluster: &mut Cluster, bucket: BucketId) {
     let (preview, lost) = cluster.salvage(2).await;
     cluster.start_node(2).await;
     cluster.whole_again(1).await;
@@ -55,6 +57,16 @@ async fn its_disk_keeps_the_moved_half_while_only_the_leader_of_the_parent_reach
         assert_eq!(cluster.read(2, bucket, &key(number)).await, Some("data".into()), "{}", key(number));
     }
     assert!(lost.is_empty() && preview.groups.iter().all(|group| group.copy.is_some()), "{preview:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn its_disk_keeps_the_moved_half_while_only_the_leader_of_the_parent_reaches_it() {
+    let (mut cluster, bucket) = after_a_missed_split().await;
+    cluster.net.heal(&name(0), &name(2));
+    sleep(Duration::from_secs(30)).await;
+
+    cluster.lose_all_but(2);
+    salvage_and_read_all(&mut cluster, bucket).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -70,16 +82,34 @@ async fn it_gets_both_shards_once_the_leader_of_the_new_one_reaches_it() {
     cluster.whole_again(3).await;
 }
 
+/// The second split divides the new shard, or the parent again. Only one of the two new shards has arrived.
+#[tokio::test(start_paused = true)]
+async fn a_salvage_after_two_missed_splits_takes_each_absent_shard_from_the_parent() {
+    const SECOND: GroupId = GroupId(4);
+    for (divided, arrived) in [(CHILD, CHILD), (CHILD, SECOND), (PARENT, CHILD), (PARENT, SECOND)] {
+        let (mut cluster, bucket) = after_a_missed_split().await;
+        cluster.running_node(0).split(divided).await.unwrap();
+        let has_second = |at: usize| cluster.host(at).member().layout().map.group(SECOND).is_some();
+        cluster.until("the second split has ended", || (0..2).all(has_second)).await;
+
+        let snapshot = cluster.host(0).group(arrived).unwrap().index().snapshot();
+        let ballot = cluster.host(0).group(arrived).unwrap().log().ballot().unwrap();
+        let log = cluster.host(2).hosted.log.group(arrived);
+        log.save_ballot(ballot).await.unwrap();
+        cluster.lose_all_but(2);
+        install(&cluster, arrived, &snapshot);
+
+        salvage_and_read_all(&mut cluster, bucket).await;
+    }
+}
+
 /// Release 0.3.0 may install the parent's snapshot before that of the new shard or of the root group.
 #[tokio::test(start_paused = true)]
 async fn the_preview_of_a_salvage_names_a_shard_that_only_its_parent_knows() {
     let (mut cluster, _) = after_a_missed_split().await;
     let snapshot = cluster.host(0).group(PARENT).unwrap().index().snapshot();
     cluster.lose_all_but(2);
-    let index = Index::open(cluster.engines[2].clone(), PARENT).unwrap();
-    let mut installer = index.install();
-    snapshot.chunks().for_each(|rows| installer.push(rows.unwrap()).unwrap());
-    installer.finish().unwrap();
+    install(&cluster, PARENT, &snapshot);
 
     let preview = cluster.open(2).await.unwrap().look().await.unwrap();
     let absent: Vec<_> = preview.groups.iter().filter(|group| group.copy.is_none()).map(|it| it.group).collect();

@@ -39,21 +39,35 @@ pub async fn wait_for_new_shards(
 
         // The entries that remain to be applied may include the split.
         if parent.log().state().committed.is_none_or(|committed| committed.index <= parent.applied()) {
-            let mut children = missing.iter().filter(|shard| **shard > parent.id());
-            children.try_for_each(|child| parent.index().claim_child(*child)).map_err(CallError::unavailable)?;
+            claim(parent, &missing)?;
         }
         sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Fails while a shard that was split off is waiting for its snapshot.
+/// Fails while shards are missing and one in the parent's range is claimed, because the split would discard their rows.
 pub fn check_may_append(member: &Member, parent: &RaftGroup) -> Result<(), CallError> {
-    for shard in missing_shards(member, parent, mapped_range(member, parent.id())) {
-        if parent.index().is_claimed(shard).map_err(CallError::unavailable)? {
+    let Some(shard) = awaited_shard(member, parent) else { return Ok(()) };
+    let layout = member.layout();
+    let is_inside = |range: HashRange| parent.index().range().is_some_and(|held| held.meets(&range));
+    for place in layout.map.shards().filter(|place| place.group > parent.id() && place.range.is_some_and(is_inside)) {
+        if parent.index().is_claimed(place.group).map_err(CallError::unavailable)? {
+            claim(parent, &missing_shards(member, parent, mapped_range(member, parent.id())))?;
             return Err(not_arrived(shard));
         }
     }
     Ok(())
+}
+
+/// A shard of this node whose rows it has only in `parent`, according to the map.
+pub fn awaited_shard(member: &Member, parent: &RaftGroup) -> Option<GroupId> {
+    missing_shards(member, parent, mapped_range(member, parent.id())).first().copied()
+}
+
+/// Lets the shards start empty.
+fn claim(parent: &RaftGroup, shards: &[GroupId]) -> Result<(), CallError> {
+    let mut children = shards.iter().filter(|shard| **shard > parent.id());
+    children.try_for_each(|child| parent.index().claim_child(*child)).map_err(CallError::unavailable)
 }
 
 /// The shards of this node that have a part of the parent's range outside `kept`, and that it does not hold yet. The
