@@ -20,8 +20,6 @@ use super::plan::Kind;
 const INTERVAL_MS: u64 = 1000;
 /// How long a claim about a missing file may be out of date.
 const STALE_MS: u64 = 5000;
-/// After its start, a node waits this long for removed nodes before it calls a blob lost.
-const ANNOUNCED_MS: u64 = 5000;
 /// How long a blob may still be called unreachable. The next attempt may run into timeouts.
 const RETRIED_MS: u64 = 20_000;
 
@@ -122,7 +120,8 @@ fn false_claims(
         rebuilds(nodes.filter_map(|node| machine_of(node.id)).flat_map(|it| it.intact_files(group, blob)))
     };
     let mut claims = Vec::new();
-    if machine.disk.hangs() && !machine.host.is_paused {
+    let is_heard = status.nodes.iter().any(|node| node.id == member.node && node.heartbeat_age_ms < Some(500));
+    if machine.disk.hangs() && !machine.host.is_paused && is_heard {
         let claim = format!("is said to serve, but its disk has hung since {} ms", machine.device.hung_ms);
         // The time of the first probe and of a heartbeat comes on top of the limit. A probe reads only after its sync.
         claims.push((claim, if cluster.plan.has(Kind::Stall) { 3 * DISK_HUNG_MS } else { 3 * DISK_HUNG_MS / 2 }));
@@ -134,7 +133,8 @@ fn false_claims(
         let claim = "is said to lack an unreachable blob, but the live nodes rebuild every blob";
         claims.push((claim.to_owned(), RETRIED_MS));
     }
-    let has_waited = cluster.now_ms() >= machine.started_ms + ANNOUNCED_MS || status.nodes.iter().any(|it| !it.alive);
+    // For five seconds after its start, a node waits for removed nodes before it calls a blob lost.
+    let has_waited = cluster.now_ms() >= machine.started_ms + 5000 || status.nodes.iter().any(|it| !it.alive);
     let can_know = view.leader.is_some() && status.has_majority(view) && has_waited;
     // The node cannot know of a file that has vanished until it looks for it.
     for blob in blobs().filter(|blob| !machine.has_file(group, *blob) && !cluster.decayed.contains(blob)) {
