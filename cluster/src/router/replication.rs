@@ -106,7 +106,8 @@ impl Router {
         let round = ReplicationLink::of(bucket).map_or(0, |link| link.round);
         let list = ListRecords { bucket: bucket.id, round, after, limit: limit.max(1) };
         let read = |_: &Bucket| Read::Records(list.clone());
-        let (mut all, mut more) = (Vec::new(), false);
+        let mut all = Vec::new();
+        let mut more = false;
         for answer in self.core.ask_shards_again(bucket, "", strong(RequestModes::default()), read).await? {
             let Response::Records(some) = answer else { return Err(self.core.unexpected_response(&answer)) };
             more |= some.more;

@@ -62,7 +62,8 @@ pub trait IdentitySource: Send + Sync + 'static {
 impl IdentitySource for Router {
     async fn poll(&self, known: &Identities, site: Option<&SiteLink>) -> Result<IdentityPoll, RouteError> {
         let read = self.identities_and_site().await?;
-        let (newer, link) = ((read.identities.stamp() != known.stamp()).then_some(read.identities), read.site);
+        let newer = (read.identities.stamp() != known.stamp()).then_some(read.identities);
+        let link = read.site;
         // A cached bucket policy may still grant something to the removed name, which somebody else can now take.
         let has_removals = newer.as_ref().is_some_and(|newer| records::any_removed_since(newer, known));
         if has_removals || link.as_ref().map(|link| link.changed) != site.map(|link| link.changed) {

@@ -106,7 +106,8 @@ impl Listing {
 
 fn entry(node: Node<'_, '_>, key: String) -> Option<RemoteListEntry> {
     let id = child_text(node, "VersionId").unwrap_or(NULL).to_owned();
-    let (marker, modified_ms) = (node.tag_name().name() == "DeleteMarker", unix_ms(child_text(node, "LastModified")?)?);
+    let marker = node.tag_name().name() == "DeleteMarker";
+    let modified_ms = unix_ms(child_text(node, "LastModified")?)?;
     let mut summary = Summary { versioned: id != NULL, marker, modified_ms, ..Summary::default() };
     if !marker {
         summary.size = child_text(node, "Size")?.parse().ok()?;
