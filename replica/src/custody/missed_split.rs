@@ -10,10 +10,13 @@ use holdfast_wire::error::CallError;
 use holdfast_wire::id::GroupId;
 use holdfast_wire::placement::HashRange;
 use holdfast_wire::pressure::PROGRESS_TIMEOUT;
+use openraft::EntryPayload;
 use tokio::time::{Instant, sleep};
 
 use crate::group::RaftGroup;
+use crate::index::command::Envelope;
 use crate::member::Member;
+use crate::raft::types::{Proposal, RaftLogEntry};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -46,9 +49,16 @@ pub async fn wait_for_new_shards(
 }
 
 /// Fails while shards are missing and one in the parent's range is claimed, because the split would discard their rows.
-pub fn check_may_append(member: &Member, parent: &RaftGroup) -> Result<(), CallError> {
-    let Some(shard) = awaited_shard(member, parent) else { return Ok(()) };
+pub fn check_may_append(member: &Member, parent: &RaftGroup, entries: &[RaftLogEntry]) -> Result<(), CallError> {
+    // A claim outlasts a restart, but the map that led to it does not.
     let layout = member.layout();
+    for child in upcoming_children(parent, entries).filter(|child| layout.map.group(*child).is_none()) {
+        if parent.index().is_claimed(child).map_err(CallError::unavailable)? {
+            return Err(not_arrived(child));
+        }
+    }
+
+    let Some(shard) = awaited_shard(member, parent) else { return Ok(()) };
     let is_inside = |range: HashRange| parent.index().range().is_some_and(|held| held.meets(&range));
     for place in layout.map.shards().filter(|place| place.group > parent.id() && place.range.is_some_and(is_inside)) {
         if parent.index().is_claimed(place.group).map_err(CallError::unavailable)? {
@@ -57,6 +67,17 @@ pub fn check_may_append(member: &Member, parent: &RaftGroup) -> Result<(), CallE
         }
     }
     Ok(())
+}
+
+/// The shards that `parent` plans to split off, or that the unapplied ones of `entries` split off.
+fn upcoming_children(parent: &RaftGroup, entries: &[RaftLogEntry]) -> impl Iterator<Item = GroupId> {
+    let applied = parent.applied();
+    let unapplied = entries.iter().filter(move |entry| entry.log_id.index > applied);
+    let split_off = unapplied.filter_map(|entry| match &entry.payload {
+        EntryPayload::Normal(Proposal(bytes)) => Envelope::split_child(bytes),
+        _ => None,
+    });
+    parent.index().planned().map(|split| split.child).into_iter().chain(split_off)
 }
 
 /// A shard of this node whose rows it has only in `parent`, according to the map.

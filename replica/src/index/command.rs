@@ -88,6 +88,14 @@ impl Envelope {
         Self::head(bytes).is_some_and(|(_, command, _)| command == SPLIT)
     }
 
+    /// The shard that `bytes` split off, if they are such a command.
+    pub fn split_child(bytes: &[u8]) -> Option<GroupId> {
+        match Self::splits(bytes).then(|| Self::decode(bytes))?.ok()?.command {
+            Command::Split { child, .. } => Some(child),
+            _ => None,
+        }
+    }
+
     /// Whether `bytes` are a delete of several keys or a [cleanup](Command::is_cleanup). The keys are not decoded.
     pub fn is_batch(bytes: &[u8]) -> bool {
         /// The variant indexes of the cleanups.

@@ -88,7 +88,7 @@ pub use seals::CensusScan;
 pub use setbacks::is_setback;
 pub use site::TermRecord;
 pub use snapshot::{IndexSnapshot, Installer};
-pub use split::{RowLocator, RowWeight, is_in_force, middle, release_claim};
+pub use split::{RowLocator, RowWeight, is_in_force, middle, release_claim, stored_groups};
 pub use totals::BlobTotals;
 use xxhash_rust::xxh3::Xxh3;
 

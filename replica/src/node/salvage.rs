@@ -240,6 +240,7 @@ impl Salvage {
             self.import(GroupId::ROOT, None).await?.and_then(|index| index.root()).ok_or(SalvageError::NoRoot)?;
         let (cluster, node) = (ClusterId(self.seams.random.next_u128()), root.next_node);
         let map = self.settle_splits(root.layout.map.clone(), SalvageMode::Founding)?;
+        self.own.forget_claims_outside(&map).await?;
         let mut held = BTreeMap::new();
         for place in &map.groups {
             held.extend(self.import(place.group, place.range).await?.map(|index| (place.group, index)));

@@ -241,12 +241,13 @@ async fn append(handler: Arc<Handler>, head: Bytes, payload: Body) -> PeerRespon
     let group = handler.member.running().get_soon(head.group).await?;
     let positions = head.previous.into_iter().chain(head.entries.iter().map(|(position, _)| *position));
     handler.divergence.compare(&group, head.ballot, positions)?;
-    if head.previous.is_some() {
-        missed_split::check_may_append(&handler.member, &group)?;
-    }
     let payload = group.arrivals.watch(payload).collect(ENTRIES_MAX).await?;
     let _storing = (!head.entries.is_empty()).then(|| group.arrivals.begin_storing());
-    let answer = group.append(head.request(payload)?).await?;
+    let request = head.request(payload)?;
+    if request.prev_log_id.is_some() {
+        missed_split::check_may_append(&handler.member, &group, &request.entries)?;
+    }
+    let answer = group.append(request).await?;
     Ok((encode(&Appended::from(answer)), Body::empty()))
 }
 

@@ -5,6 +5,7 @@
 //! prepares independently: it copies a point-in-time view and then repeatedly copies what has changed, until little is
 //! left. A member that has not prepared, for example because it was down, does all the work when it applies the entry.
 
+mod claim;
 mod half;
 mod locator;
 mod owner;
@@ -34,6 +35,7 @@ use super::tally::Tally;
 use super::totals::BlobCount;
 use super::{Index, IndexError, IndexReader, IndexState, IndexWriter};
 
+pub use claim::{is_in_force, release_claim, stored_groups};
 use half::Half;
 pub use locator::{RowLocator, RowWeight};
 use owner::Placements;
@@ -250,22 +252,6 @@ impl SplitBuilder {
     }
 }
 
-/// Whether the node has an active state for that group.
-pub fn is_in_force(engine: &dyn Engine, group: GroupId) -> Result<bool, IndexError> {
-    let Some(pointer) = engine.get(KeySpace::Records, &key::pointer(group))? else { return Ok(false) };
-    let generation: u32 = record::decode(&pointer).map_err(|_| IndexError::Corrupt { table: 0 })?;
-    let rows = GroupRows::new(engine, key::generation(group, generation));
-    Ok(rows.get(&key::table(Table::Applied))?.is_some())
-}
-
-/// Undoes the [claim](Index::claim) of a group that has stayed empty and does not run, so that a split can fill it.
-pub fn release_claim(engine: &dyn Engine, group: GroupId) -> Result<(), IndexError> {
-    if !is_in_force(engine, group)? {
-        engine.write(vec![Mutation::Remove(KeySpace::Records, key::pointer(group))], Durability::Synced)?;
-    }
-    Ok(())
-}
-
 impl Index {
     /// Performs one step of preparing the planned split, if there is one, and returns the progress.
     pub fn prepare(&self) -> Result<Option<Prepared>, IndexError> {
@@ -303,33 +289,6 @@ impl Index {
     /// Whether halves are being built. [`prepare`](Self::prepare) discards them once their split is no longer planned.
     pub fn has_halves(&self) -> bool {
         self.0.halving.lock().is_some()
-    }
-
-    /// Marks a group that starts empty on this node and will be filled by its leader. A parent that reaches its split
-    /// later, while replaying its log, then does not overwrite the group.
-    pub fn claim(&self) -> Result<(), IndexError> {
-        if self.applied().position.is_none() { self.clear() } else { Ok(()) }
-    }
-
-    /// Whether this node has, or has had, the shard `child`. No split of this shard creates it then.
-    pub fn is_claimed(&self, child: GroupId) -> Result<bool, IndexError> {
-        Ok(self.0.engine.get(KeySpace::Records, &key::pointer(child))?.is_some())
-    }
-
-    /// [Claims](Self::claim) a shard whose split this one has yet to apply. The locks keep the two from overlapping.
-    pub fn claim_child(&self, child: GroupId) -> Result<(), IndexError> {
-        let mut writer = self.0.writer.lock();
-        let mut halving = self.0.halving.lock();
-        if self.is_claimed(child)? {
-            return Ok(());
-        }
-
-        if let Some(mut builder) = halving.take_if(|builder| builder.split.child == child) {
-            // The child's own index deletes the rows that were prepared for it.
-            builder.halves[1].known = true;
-            self.give_up(&mut writer, Some(builder));
-        }
-        Self::open(self.0.engine.clone(), child)?.claim()
     }
 
     /// Plans a split outside the log, also for a child that is older than the last one. No group may be running on the

@@ -11,7 +11,7 @@ use holdfast_wire::split::Split;
 use super::{READ, SalvageError};
 use crate::index::command::{Command, CommandOutcome, Envelope};
 use crate::index::engine::Engine;
-use crate::index::{CommittedEntry, Index, IndexError, release_claim};
+use crate::index::{CommittedEntry, Index, IndexError, is_in_force, release_claim, stored_groups};
 use crate::log::Log;
 use crate::position::Position;
 use crate::raft::types;
@@ -89,6 +89,20 @@ impl StoredReplicas {
         Ok(())
     }
 
+    /// Forgets the empty shards that `map` lacks. A later split reuses their IDs, and would discard a claimed half.
+    pub async fn forget_claims_outside(&self, map: &ShardMap) -> Result<(), SalvageError> {
+        let groups = stored_groups(&*self.engine);
+        let groups = groups.map_err(|source| SalvageError::Index { group: GroupId::ROOT, source })?;
+        for group in groups.into_iter().filter(|group| map.group(*group).is_none()) {
+            let failed = |source| SalvageError::Index { group, source };
+            if !is_in_force(&*self.engine, group).map_err(failed)? {
+                self.log.forget_group(group).await.map_err(|source| SalvageError::Entries { group, source })?;
+                release_claim(&*self.engine, group).map_err(failed)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Opens a group's index and applies its log: every entry if `all`, otherwise only those known to be committed.
     /// Returns `None` if there is no copy, or only an incomplete one.
     pub fn applied(&self, group: GroupId, all: bool) -> Result<Option<Index>, SalvageError> {
@@ -109,6 +123,10 @@ impl StoredReplicas {
                 return Ok(None);
             }
             for entry in &entries {
+                // No leader will fill the claimed shard any more, so the split must not discard its half.
+                if all && let Some(child) = Envelope::split_child(&entry.payload) {
+                    release_claim(&*self.engine, child).map_err(failed)?;
+                }
                 index.apply(entry.position, types::applied(entry)).map_err(failed)?;
             }
         }

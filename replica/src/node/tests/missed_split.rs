@@ -1,7 +1,13 @@
-//! A voter has missed a split, and the parent's log no longer reaches back to it.
+//! A voter has missed a split, and needs a snapshot or has begun to wait for one.
+
+use holdfast_wire::transport::encode;
 
 use super::*;
+use crate::index::command::Envelope;
 use crate::index::{Index, IndexSnapshot};
+use crate::log::LogEntry;
+use crate::position::Position;
+use crate::protocol::{APPEND, Append};
 
 const PARENT: GroupId = GroupId(1);
 const CHILD: GroupId = GroupId(3);
@@ -12,8 +18,8 @@ fn key(number: usize) -> String {
 }
 
 /// Three nodes have every object. Node 2 is cut off during the split, and node 0 then leads only the parent.
-async fn after_a_missed_split() -> (Cluster, BucketId) {
-    let cluster = Cluster::start(3, NodeConfig { log_retain_entries: 2, ..NodeConfig::default() }).await;
+async fn split_without_node_2(config: NodeConfig) -> (Cluster, BucketId) {
+    let cluster = Cluster::start(3, config).await;
     cluster.host(cluster.leading(GroupId::ROOT).await).handler.balancing.handle(Some(true)).await.unwrap();
     let bucket = cluster.create_bucket("photos").await.id;
     for number in 0..KEYS {
@@ -30,10 +36,16 @@ async fn after_a_missed_split() -> (Cluster, BucketId) {
         let leader = cluster.host(cluster.leading(group).await).group(group).unwrap();
         leader.transfer(cluster.host(at).id(), custody::soon()).await.unwrap();
     }
+    let parent = cluster.host(0).group(PARENT).unwrap();
+    cluster.until("node 0 leads the parent", || parent.leads()).await;
+    (cluster, bucket)
+}
 
+/// The same, and the parent's log no longer has the split.
+async fn after_a_missed_split() -> (Cluster, BucketId) {
+    let (cluster, bucket) = split_without_node_2(NodeConfig { log_retain_entries: 2, ..NodeConfig::default() }).await;
     let parent = cluster.host(0).group(PARENT).unwrap();
     let split_at = parent.applied();
-    cluster.until("node 0 leads the parent", || parent.leads()).await;
     for _ in 0..20 {
         parent.fence(custody::soon()).await.unwrap();
     }
@@ -47,6 +59,49 @@ fn install(cluster: &Cluster, shard: GroupId, snapshot: &IndexSnapshot) {
     let mut installer = index.install();
     snapshot.chunks().for_each(|rows| installer.push(rows.unwrap()).unwrap());
     installer.finish().unwrap();
+}
+
+/// The entries of the parent that node 2 lacks, up to and including the split.
+fn missed_entries(cluster: &Cluster) -> Vec<LogEntry> {
+    let log = |at: usize| cluster.host(at).hosted.log.group(PARENT);
+    let end = |at: usize| log(at).state().last.unwrap().index + 1;
+    let mut entries = log(0).read(end(2), end(0), None).unwrap();
+    let split = entries.iter().position(|entry| Envelope::splits(&entry.payload)).unwrap();
+    entries.truncate(split + 1);
+    entries
+}
+
+/// Sends entries to node 2 in the name of the parent's leader, although the two are cut off from each other.
+async fn append(cluster: &Cluster, entries: &[LogEntry], committed: Position) -> Result<(), CallError> {
+    let node = cluster.host(2);
+    let head = Append {
+        group: PARENT,
+        ballot: cluster.host(0).hosted.log.group(PARENT).ballot().unwrap(),
+        previous: node.hosted.log.group(PARENT).state().last,
+        committed: Some(committed),
+        entries: entries.iter().map(|entry| (entry.position, entry.payload.len() as u32)).collect(),
+    };
+    let payload: Vec<u8> = entries.iter().flat_map(|entry| entry.payload.clone()).collect();
+    let target = node.member().peers().target(node.id()).unwrap();
+    let client = node.member().client();
+    let response = client.ask(&target, APPEND.route, encode(&head), payload.into(), Duration::from_secs(5)).await;
+    sleep(Duration::from_secs(1)).await;
+    response.map(drop)
+}
+
+/// Gives node 2 what it keeps over a restart after it has begun to wait for the new shard.
+fn claim_child(cluster: &Cluster) {
+    cluster.host(2).group(PARENT).unwrap().index().claim_child(CHILD).unwrap();
+}
+
+/// Node 2 has stored the split without knowing that it is committed, and has then claimed the new shard.
+async fn claimed_with_the_split_in_its_log() -> (Cluster, BucketId, Position) {
+    let (cluster, bucket) = split_without_node_2(NodeConfig::default()).await;
+    let entries = missed_entries(&cluster);
+    let [.., before, split] = &entries[..] else { panic!("a plan precedes the split") };
+    append(&cluster, &entries, before.position).await.unwrap();
+    claim_child(&cluster);
+    (cluster, bucket, split.position)
 }
 
 async fn salvage_and_read_all(cluster: &mut Cluster, bucket: BucketId) {
@@ -114,4 +169,55 @@ async fn the_preview_of_a_salvage_names_a_shard_that_only_its_parent_knows() {
     let preview = cluster.open(2).await.unwrap().look().await.unwrap();
     let absent: Vec<_> = preview.groups.iter().filter(|group| group.copy.is_none()).map(|it| it.group).collect();
     assert_eq!(absent, [CHILD]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn with_an_outdated_map_it_refuses_the_split_of_a_claimed_shard() {
+    let (cluster, _) = split_without_node_2(NodeConfig::default()).await;
+    let range = || cluster.host(2).group(PARENT).unwrap().index().range();
+    let whole = range();
+    claim_child(&cluster);
+
+    let entries = missed_entries(&cluster);
+    let response = append(&cluster, &entries, entries.last().unwrap().position).await;
+    assert_eq!(range(), whole);
+    assert!(response.unwrap_err().to_string().contains("is waiting for shard 3"));
+
+    (0..2).for_each(|at| cluster.net.heal(&name(at), &name(2)));
+    cluster.until("it has applied the split", || range() != whole).await;
+    cluster.whole_again(3).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn with_an_outdated_map_it_refuses_the_commit_of_such_a_split() {
+    let (cluster, _, split) = claimed_with_the_split_in_its_log().await;
+    let response = append(&cluster, &[], split).await;
+
+    assert!(cluster.host(2).group(PARENT).unwrap().applied() < split.index);
+    assert!(response.unwrap_err().to_string().contains("is waiting for shard 3"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_salvage_fills_a_claimed_shard_whose_split_is_in_the_log() {
+    let (mut cluster, bucket, _) = claimed_with_the_split_in_its_log().await;
+    cluster.lose_all_but(2);
+    salvage_and_read_all(&mut cluster, bucket).await;
+}
+
+/// The salvaged root group knows nothing of the split, so the next one uses the same ID.
+#[tokio::test(start_paused = true)]
+async fn a_split_after_a_salvage_fills_a_shard_that_was_claimed_before() {
+    let (mut cluster, bucket) = split_without_node_2(NodeConfig::default()).await;
+    claim_child(&cluster);
+    let ballot = cluster.host(0).hosted.log.group(CHILD).ballot().unwrap();
+    cluster.host(2).hosted.log.group(CHILD).save_ballot(ballot).await.unwrap();
+    cluster.lose_all_but(2);
+    salvage_and_read_all(&mut cluster, bucket).await;
+
+    cluster.running_node(2).split(PARENT).await.unwrap();
+    let is_split = || cluster.host(2).member().layout().map.group(CHILD).is_some();
+    cluster.until("the shard is split", is_split).await;
+    for number in 0..KEYS {
+        assert_eq!(cluster.read(2, bucket, &key(number)).await, Some("data".into()), "{}", key(number));
+    }
 }
