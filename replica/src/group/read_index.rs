@@ -24,7 +24,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::quorum::{VoterList, is_quorum, missing};
-use super::round::{ReadRounds, SLOW_THRESHOLD};
+use super::round::{ReadRounds, RoundKind, SLOW_THRESHOLD};
 use super::timers::RaftTimers;
 use crate::log::GroupLog;
 use crate::position::Position;
@@ -66,7 +66,7 @@ impl ReadIndex {
                 Some(leader) if leader == self.own => self.here(None).await,
                 Some(leader) => match self.beside(leader).await {
                     Some(index) => Ok(index),
-                    None => match self.rounds.ask(leader, &self.log).await {
+                    None => match self.rounds.ask(leader, RoundKind::OwnRead, &self.log).await {
                         RoundResponse::Index(index) => Ok(index),
                         // Do not pass the follower's error on to the gateway, which should retry here or on another
                         // replica.
@@ -111,7 +111,7 @@ impl ReadIndex {
         let membership = self.membership();
         let own = self.extent(&membership);
         let fresh = |held: Extent| held.last <= *self.applied.borrow() && held.members == own.members;
-        let neighbour = *self.others(&membership).first()?;
+        let neighbour = *self.others(&membership, RoundKind::OwnRead).first()?;
         if own.members.is_none()
             || !fresh(own)
             || neighbour == leader
@@ -119,7 +119,7 @@ impl ReadIndex {
         {
             return None;
         }
-        match timeout(SLOW_THRESHOLD, self.rounds.ask(neighbour, &self.log)).await {
+        match timeout(SLOW_THRESHOLD, self.rounds.ask(neighbour, RoundKind::OwnRead, &self.log)).await {
             Ok(RoundResponse::Same(held)) if fresh(held) => Some(*self.applied.borrow()),
             // The neighbour has just been elected leader.
             Ok(RoundResponse::Index(index)) => Some(index),
@@ -134,14 +134,14 @@ impl ReadIndex {
 
     /// The other voters, in the order in which to query them. It starts at the next node in the ring, so that the reads
     /// of all groups query the same node. Slow nodes come last.
-    fn others(&self, membership: &StoredMembership) -> VoterList {
+    fn others(&self, membership: &StoredMembership, kind: RoundKind) -> VoterList {
         // openraft's `voter_ids` would build a set.
         let voters = membership.get_joint_config().iter().flatten().copied().map(NodeId);
         let mut others: VoterList = voters.filter(|voter| *voter != self.own).collect();
         others.sort_unstable_by_key(|voter| (*voter < self.own, *voter));
         others.dedup();
         let (mut quick, slow): (VoterList, VoterList) =
-            others.into_iter().partition(|voter| !self.rounds.is_slow(*voter));
+            others.into_iter().partition(|voter| !self.rounds.is_slow(*voter, kind));
         quick.extend(slow);
         quick
     }
@@ -160,10 +160,11 @@ impl ReadIndex {
         if is_quorum(sets, &have) {
             return Ok(index);
         }
-        let others = self.others(&membership);
+        let kind = if with.is_some() { RoundKind::Nested } else { RoundKind::OwnRead };
+        let others = self.others(&membership, kind);
         let Some(first) = missing(sets, &have, &others) else { return Err(CallError::NotFresh) };
         let mut waiting: VoterList = others.into_iter().filter(|voter| !first.contains(voter)).collect();
-        let ask = |voter: NodeId| async move { (voter, self.rounds.ask(voter, &self.log).await) };
+        let ask = |voter: NodeId| async move { (voter, self.rounds.ask(voter, kind, &self.log).await) };
         let mut asked: Race<'_, _> = first.into_iter().map(ask).collect();
         loop {
             tokio::select! {

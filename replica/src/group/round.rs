@@ -1,6 +1,9 @@
 //! Batches read confirmation queries. The queries of all groups for one node go into one request, a *round*, and only
 //! one round per node is in flight. A query that arrives during a round goes into the next one, so a response is always
 //! produced after its query arrived.
+//!
+//! With more than three voters, a leader must query others before it can respond. Those queries have rounds of their
+//! own. Behind a round that waits for another leader, they would form a cycle that only a timeout ends.
 
 use std::collections::HashMap;
 use std::pin::pin;
@@ -24,6 +27,14 @@ pub const SLOW_THRESHOLD: Duration = Duration::from_millis(20);
 /// How long a node counts as slow.
 const SLOW_PENALTY: Duration = Duration::from_secs(2);
 
+/// Who waits for the response to a query.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub enum RoundKind {
+    OwnRead,
+    /// The round of a follower.
+    Nested,
+}
+
 /// Sends queries to nodes in rounds. Cheap to clone.
 #[derive(Clone)]
 pub struct ReadRounds {
@@ -35,7 +46,7 @@ struct RoundsShared {
     client: Client,
     peers: Peers,
     within: Duration,
-    lines: Mutex<HashMap<NodeId, PeerQueue>>,
+    lines: Mutex<HashMap<(NodeId, RoundKind), PeerQueue>>,
 }
 
 /// The queue of queries for one node.
@@ -59,24 +70,24 @@ impl ReadRounds {
     }
 
     /// Queries `node` about the group of `log`. Returns [`RoundResponse::No`] if the node does not respond.
-    pub async fn ask(&self, node: NodeId, log: &GroupLog) -> RoundResponse {
+    pub async fn ask(&self, node: NodeId, kind: RoundKind, log: &GroupLog) -> RoundResponse {
         let (answer, answered) = oneshot::channel();
         let asker = RoundWaiter { log: log.clone(), answer };
-        let sent = self.line(node, |line| line.asks.send(asker).is_ok());
+        let sent = self.line(node, kind, |line| line.asks.send(asker).is_ok());
         if !sent {
             return RoundResponse::No;
         }
         answered.await.unwrap_or(RoundResponse::No)
     }
 
-    /// Whether the last round to `node` failed or was slow, so that it should be queried last.
-    pub fn is_slow(&self, node: NodeId) -> bool {
-        self.line(node, |line| line.slow.lock().is_some_and(|since| since.elapsed() < SLOW_PENALTY))
+    /// Whether the last such round to `node` failed or was slow, so that it should be queried last.
+    pub fn is_slow(&self, node: NodeId, kind: RoundKind) -> bool {
+        self.line(node, kind, |line| line.slow.lock().is_some_and(|since| since.elapsed() < SLOW_PENALTY))
     }
 
-    fn line<T>(&self, node: NodeId, with: impl FnOnce(&PeerQueue) -> T) -> T {
+    fn line<T>(&self, node: NodeId, kind: RoundKind, with: impl FnOnce(&PeerQueue) -> T) -> T {
         let mut lines = self.shared.lines.lock();
-        with(lines.entry(node).or_insert_with(|| {
+        with(lines.entry((node, kind)).or_insert_with(|| {
             let (asks, queue) = mpsc::unbounded_channel();
             let slow = Arc::default();
             let RoundsShared { own, client, peers, within, .. } = &*self.shared;

@@ -205,3 +205,24 @@ async fn a_neighbour_that_says_nothing_holds_up_no_reads_and_is_asked_again_late
     cluster.net.cut(&name(reader), &name(leader));
     assert!(reading.read_index(soon()).await.expect("the neighbour answers") >= first);
 }
+
+/// Each leader needs the third live node to answer a follower, and is querying that node about another group itself.
+#[tokio::test(start_paused = true)]
+async fn leaders_with_a_bare_majority_of_five_answer_each_other_at_once() {
+    let mut cluster = Cluster::start(5, NodeConfig { replicas: 5, ..NodeConfig::default() }).await;
+    cluster.host(cluster.leading(GroupId::ROOT).await).handler.balancing.handle(Some(true)).await.unwrap();
+    for (at, group) in (0..3).map(GroupId).enumerate() {
+        let leader = cluster.host(cluster.leading(group).await).group(group).unwrap();
+        leader.transfer(cluster.host(at).id(), custody::soon()).await.unwrap();
+    }
+    (3..5).for_each(|at| cluster.kill(at));
+    sleep(Duration::from_secs(1)).await;
+
+    let members: Vec<Arc<RaftGroup>> = (0..3).flat_map(|at| cluster.host(at).groups()).collect();
+    let leaders: Vec<GroupId> = members.iter().filter(|member| member.leads()).map(|member| member.id()).collect();
+    assert_eq!((members.len(), leaders), (9, (0..3).map(GroupId).collect()));
+
+    let deadline = Instant::now() + Duration::from_millis(100);
+    let indexes = futures::future::join_all(members.iter().map(|member| member.read_index(deadline))).await;
+    assert!(indexes.iter().all(Result::is_ok), "{indexes:?}");
+}
