@@ -160,7 +160,13 @@ impl ReadIndex {
         if is_quorum(sets, &have) {
             return Ok(index);
         }
+
         let kind = if with.is_some() { RoundKind::Nested } else { RoundKind::OwnRead };
+        // The follower's round has queries of other groups too, which would wait for this one's timeout.
+        if kind == RoundKind::Nested && !self.timers.has_quorum() {
+            return Err(CallError::NotFresh);
+        }
+
         let others = self.others(&membership, kind);
         let Some(first) = missing(sets, &have, &others) else { return Err(CallError::NotFresh) };
         let mut waiting: VoterList = others.into_iter().filter(|voter| !first.contains(voter)).collect();

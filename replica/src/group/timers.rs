@@ -171,6 +171,11 @@ impl RaftTimers {
         self.state.lock().quiescence.timers_run()
     }
 
+    /// See [`Liveness::has_quorum`].
+    pub fn has_quorum(&self) -> bool {
+        self.update(|state, now| state.liveness.has_quorum(now))
+    }
+
     /// See [`Liveness::is_silent`].
     pub fn is_silent(&self) -> bool {
         self.update(|state, now| state.liveness.is_silent(now))
@@ -271,7 +276,7 @@ impl RaftTimers {
         }
 
         self.refresh_lease();
-        if !self.update(|state, now| state.liveness.has_quorum(now)) {
+        if !self.has_quorum() {
             return Err(CallError::NotLeader { leader: None });
         }
 

@@ -226,3 +226,20 @@ async fn leaders_with_a_bare_majority_of_five_answer_each_other_at_once() {
     let indexes = futures::future::join_all(members.iter().map(|member| member.read_index(deadline))).await;
     assert!(indexes.iter().all(Result::is_ok), "{indexes:?}");
 }
+
+/// Its response would otherwise delay those of all other groups in the same round.
+#[tokio::test(start_paused = true)]
+async fn a_leader_without_a_quorum_refuses_a_follower_at_once() {
+    let cluster = Cluster::start(5, NodeConfig { replicas: 5, ..NodeConfig::default() }).await;
+    let leader = cluster.leading(GroupId(1)).await;
+    let group = cluster.group(leader).unwrap();
+    let question = RoundQuery { group: GroupId(1), term: group.status().term, leader: node(&cluster, leader) };
+    cluster.net.slow_down(&name(leader), &name((leader + 1) % 5), Duration::from_secs(60));
+    (2..5).for_each(|step| cluster.net.cut(&name(leader), &name((leader + step) % 5)));
+    sleep(Duration::from_secs(3)).await;
+
+    let began = Instant::now();
+    let response = group.answer(node(&cluster, (leader + 2) % 5), &question).await;
+    assert!(matches!(response, RoundResponse::No), "{response:?}");
+    assert_eq!(began.elapsed(), Duration::ZERO);
+}
