@@ -40,12 +40,16 @@ pub async fn wait_for_new_shards(
             return Err(not_arrived(*shard));
         }
 
-        // The entries that remain to be applied may include the split.
-        if parent.log().state().committed.is_none_or(|committed| committed.index <= parent.applied()) {
+        if !may_be_applying_split(parent) {
             claim(parent, &missing)?;
         }
         sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Whether committed entries remain to be applied. They may include a split, which must not meet a new claim.
+pub fn may_be_applying_split(parent: &RaftGroup) -> bool {
+    parent.log().state().committed.is_some_and(|committed| committed.index > parent.applied())
 }
 
 /// Fails while shards are missing and one in the parent's range is claimed, because the split would discard their rows.
@@ -77,7 +81,11 @@ fn upcoming_children(parent: &RaftGroup, entries: &[RaftLogEntry]) -> impl Itera
         EntryPayload::Normal(Proposal(bytes)) => Envelope::split_child(bytes),
         _ => None,
     });
-    parent.index().planned().map(|split| split.child).into_iter().chain(split_off)
+
+    // The command is repeated if its result is unknown, and then has no effect.
+    let last_child = parent.index().lineage().child;
+    let planned = parent.index().planned().map(|split| split.child);
+    planned.into_iter().chain(split_off).filter(move |child| Some(*child) > last_child)
 }
 
 /// A shard of this node whose rows it has only in `parent`, according to the map.

@@ -121,6 +121,9 @@ impl GroupStarter {
 
     async fn start_group(&self, id: GroupId, opened: Option<Index>) -> Result<(), String> {
         let (hosted, member) = (&self.hosted, &self.hosted.member);
+        if !hosted.log.groups().contains(&id) {
+            hosted.claim_from_parent(id).map_err(|error| format!("group {id}: {error}"))?;
+        }
         let split_off = hosted.split_off.lock().remove(&id);
         let index = match split_off.clone().or(opened) {
             Some(index) => index,

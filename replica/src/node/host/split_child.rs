@@ -8,8 +8,9 @@ use holdfast_wire::placement::GroupPlacement;
 use holdfast_wire::planted::PlantedBug;
 
 use super::hosted::HostedGroups;
+use crate::custody::missed_split::may_be_applying_split;
 use crate::group::RaftGroup;
-use crate::index::{Index, is_in_force};
+use crate::index::{Index, IndexError, is_in_force};
 use crate::position::{Ballot, Position};
 use crate::raft::types;
 
@@ -53,8 +54,15 @@ impl HostedGroups {
         let Some(range) = place.range.filter(|_| !PlantedBug::BornEmpty.is_planted()) else { return false };
         let holds = |group: &Arc<RaftGroup>| group.index().range().is_some_and(|held| held.contains(range.first));
         let has_claimed = |group: &RaftGroup| group.index().is_claimed(place.group).unwrap_or(false);
-        let creates = |group: &RaftGroup| self.dismissed_at(group).is_none() && !has_claimed(group);
+        let gets_there = |group: &RaftGroup| self.dismissed_at(group).is_none() || may_be_applying_split(group);
+        let creates = |group: &RaftGroup| gets_there(group) && !has_claimed(group);
         self.member.groups().iter().any(|group| group.id() < place.group && holds(group) && creates(group))
+    }
+
+    /// Makes a parent discard the half that it has prepared for `child`, which is about to start empty.
+    pub(super) fn claim_from_parent(&self, child: GroupId) -> Result<(), IndexError> {
+        let plans_it = |group: &Arc<RaftGroup>| group.index().planned().is_some_and(|split| split.child == child);
+        self.member.groups().into_iter().filter(plans_it).try_for_each(|parent| parent.index().claim_child(child))
     }
 
     /// Starts a shard's log at the entry that split it off, if it has no log yet. The vote is for the leader that wrote

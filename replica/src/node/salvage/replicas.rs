@@ -113,7 +113,7 @@ impl StoredReplicas {
         let state = log.state();
         let to = if all { state.last } else { state.committed.min(state.last) };
         let to = to.map_or(0, |position| position.index + 1);
-        loop {
+        'log: loop {
             let from = index.applied().position.map_or(0, |position| position.index + 1);
             if from >= to {
                 break;
@@ -123,8 +123,14 @@ impl StoredReplicas {
                 return Ok(None);
             }
             for entry in &entries {
-                // No leader will fill the claimed shard any more, so the split must not discard its half.
-                if all && let Some(child) = Envelope::split_child(&entry.payload) {
+                if let Some(child) = Envelope::split_child(&entry.payload)
+                    && index.is_claimed(child).map_err(failed)?
+                    && !is_in_force(&*self.engine, child).map_err(failed)?
+                {
+                    // The split would discard the claimed half. The claim stays in case the node is started again.
+                    if !all {
+                        break 'log;
+                    }
                     release_claim(&*self.engine, child).map_err(failed)?;
                 }
                 index.apply(entry.position, types::applied(entry)).map_err(failed)?;

@@ -199,9 +199,16 @@ async fn with_an_outdated_map_it_refuses_the_commit_of_such_a_split() {
 
 #[tokio::test(start_paused = true)]
 async fn a_salvage_fills_a_claimed_shard_whose_split_is_in_the_log() {
-    let (mut cluster, bucket, _) = claimed_with_the_split_in_its_log().await;
-    cluster.lose_all_but(2);
-    salvage_and_read_all(&mut cluster, bucket).await;
+    for is_committed in [false, true] {
+        let (mut cluster, bucket, split) = claimed_with_the_split_in_its_log().await;
+        if is_committed {
+            let log = cluster.host(2).hosted.log.group(PARENT);
+            log.save_committed(Some(split));
+            log.save_ballot(log.ballot().unwrap()).await.unwrap();
+        }
+        cluster.lose_all_but(2);
+        salvage_and_read_all(&mut cluster, bucket).await;
+    }
 }
 
 /// The salvaged root group knows nothing of the split, so the next one uses the same ID.
@@ -220,4 +227,17 @@ async fn a_split_after_a_salvage_fills_a_shard_that_was_claimed_before() {
     for number in 0..KEYS {
         assert_eq!(cluster.read(2, bucket, &key(number)).await, Some("data".into()), "{}", key(number));
     }
+}
+
+/// The root leader repeats the command if it has not learned the result. The map gets the new shard only afterwards.
+#[tokio::test(start_paused = true)]
+async fn it_accepts_the_repetition_of_a_split_that_it_has_applied() {
+    let (cluster, _) = split_without_node_2(NodeConfig::default()).await;
+    let entries = missed_entries(&cluster);
+    let split = entries.last().unwrap();
+    append(&cluster, &entries, split.position).await.unwrap();
+
+    let position = Position { index: split.position.index + 1, ..split.position };
+    append(&cluster, &[LogEntry { position, payload: split.payload.clone() }], position).await.unwrap();
+    assert_eq!(cluster.host(2).group(PARENT).unwrap().applied(), position.index);
 }
