@@ -24,7 +24,7 @@ use holdfast_wire::configuration::Document;
 use holdfast_wire::id::{BucketId, BucketName, ObjectKey};
 use holdfast_wire::object::{Object, Upload};
 use holdfast_wire::remote::RemoteBucket;
-use holdfast_wire::request::{GetObject, NotRead, RangeSpec};
+use holdfast_wire::request::{GetObject, NotRead};
 use holdfast_wire::site::SiteQuery;
 use parking_lot::Mutex;
 
@@ -152,15 +152,7 @@ impl BucketSource for Router {
         // An invalid version ID or key cannot name an object.
         let Ok(version) = version.map(str::parse).transpose() else { return Ok(None) };
         let Ok(key) = ObjectKey::try_from(key.to_owned()) else { return Ok(None) };
-        let get = GetObject {
-            bucket: bucket.id,
-            key,
-            head: true,
-            range: RangeSpec::All,
-            condition: Default::default(),
-            version,
-            seq: None,
-        };
+        let get = GetObject::record(bucket.id, key, version);
         ObjectAccessRecord::of(self.get_excerpt(bucket, RequestModes::default(), get).await.map(|got| got.object))
     }
 

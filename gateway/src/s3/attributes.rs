@@ -2,7 +2,7 @@
 
 use holdfast_gateway_protocol::error::of_route;
 use holdfast_wire::object::Object;
-use holdfast_wire::request::{GetObject, RangeSpec};
+use holdfast_wire::request::GetObject;
 use s3s::dto::{
     Checksum, GetObjectAttributesInput, GetObjectAttributesOutput, GetObjectAttributesParts, ObjectAttributes,
     ObjectPart, StorageClass,
@@ -80,15 +80,7 @@ pub async fn object(
     let limit = page_size(input.max_parts, "max-parts")?;
     let after = input.part_number_marker.unwrap_or(0).max(0);
     let bucket = s3.bucket(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
-    let get = GetObject {
-        bucket: bucket.id,
-        key: key.clone(),
-        head: true,
-        range: RangeSpec::All,
-        condition: Default::default(),
-        version,
-        seq: None,
-    };
+    let get = GetObject::record(bucket.id, key.clone(), version);
     let got = if wanted.parts {
         s3.router.get(&bucket, modes, get).await
     } else {

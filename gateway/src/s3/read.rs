@@ -165,15 +165,7 @@ impl S3Service {
         let modes = modes(headers)?;
         let key = key(name)?;
         let bucket = self.bucket(bucket, expected_owner).await?;
-        let get = GetObject {
-            bucket: bucket.id,
-            key,
-            head: true,
-            range: RangeSpec::All,
-            condition: Default::default(),
-            version,
-            seq: None,
-        };
+        let get = GetObject::record(bucket.id, key, version);
         let object = self.router.get_excerpt(&bucket, modes, get).await.map_err(of_route)?.object;
         Ok((bucket, object))
     }

@@ -12,7 +12,7 @@ use holdfast_wire::configuration::{BucketChange, Document};
 use holdfast_wire::format::EARLY_SPLIT_FORMAT;
 use holdfast_wire::id::ObjectKey;
 use holdfast_wire::placement::Placement;
-use holdfast_wire::request::{GetObject, RangeSpec, Refusal, RenameObject, Write, WriteOutcome};
+use holdfast_wire::request::{GetObject, Refusal, RenameObject, Write, WriteOutcome};
 use s3s::dto::{ETagCondition, RenameObjectInput, RenameObjectOutput};
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
@@ -132,15 +132,7 @@ async fn authorized_source(
     user: KeyUser<'_>,
     condition: ReadCondition,
 ) -> S3Result<ReadCondition> {
-    let get = GetObject {
-        bucket: bucket.id,
-        key: key.clone(),
-        head: true,
-        range: RangeSpec::All,
-        condition: ReadCondition::default(),
-        version: None,
-        seq: None,
-    };
+    let get = GetObject::record(bucket.id, key.clone(), None);
     let source = match s3.router.get_excerpt(bucket, RequestModes::default(), get).await {
         Ok(got) => Some(got.object),
         // The shard gives the error, or the outcome of an earlier attempt.

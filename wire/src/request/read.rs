@@ -155,11 +155,15 @@ pub struct GetObject {
 }
 
 impl GetObject {
+    /// Reads the metadata of a version, or of the current object.
+    pub fn record(bucket: BucketId, key: ObjectKey, version: Option<VersionId>) -> Self {
+        Self { bucket, key, head: true, range: RangeSpec::All, condition: Default::default(), version, seq: None }
+    }
+
     /// Reads the metadata that the write `seq` has stored, even if the object is only retained for undelete by now. No
     /// client's read takes this form for such an object, because its version ID is `null`.
     pub fn record_of_write(bucket: BucketId, key: ObjectKey, seq: Seq) -> Self {
-        let version = Some(VersionId::Of(seq));
-        Self { bucket, key, head: true, range: RangeSpec::All, condition: Default::default(), version, seq: Some(seq) }
+        Self { seq: Some(seq), ..Self::record(bucket, key, Some(VersionId::Of(seq))) }
     }
 
     /// Resumes this read, which has found the write `seq`, with `count` stored bytes from `first`. The conditions are

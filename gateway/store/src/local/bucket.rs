@@ -29,15 +29,9 @@ pub struct LocalBucket<'a> {
 impl LocalBucket<'_> {
     /// Builds the request for a record. A malformed key or version ID cannot name one.
     fn lookup(&self, key: &str, version: Option<&str>) -> Result<GetObject, NotRead> {
-        Ok(GetObject {
-            bucket: self.bucket.id,
-            key: key.parse().map_err(|_| NotRead::NoSuchKey)?,
-            head: true,
-            range: RangeSpec::All,
-            condition: Default::default(),
-            version: version.map(str::parse::<VersionId>).transpose().map_err(|_| NotRead::NoSuchVersion)?,
-            seq: None,
-        })
+        let key = key.parse().map_err(|_| NotRead::NoSuchKey)?;
+        let version = version.map(str::parse::<VersionId>).transpose().map_err(|_| NotRead::NoSuchVersion)?;
+        Ok(GetObject::record(self.bucket.id, key, version))
     }
 }
 

@@ -4,7 +4,7 @@ use holdfast_cluster::router::{RequestModes, RouteError};
 use holdfast_wire::id::{GroupId, ObjectKey, Seq, VersionId};
 use holdfast_wire::migration::{IngestContent, IngestVersion, KeySelection, KeyState, VersionRank, had_id};
 use holdfast_wire::object::{Object, Summary};
-use holdfast_wire::request::{GetObject, ListFrom, ListVersions, NotRead, RangeSpec, Refusal, Write, WriteOutcome};
+use holdfast_wire::request::{GetObject, ListFrom, ListVersions, NotRead, Refusal, Write, WriteOutcome};
 use http::HeaderMap;
 
 use super::{MigratingBucket, MigrationError, STRONG};
@@ -125,15 +125,7 @@ impl MigratingBucket {
     /// Reads the record of a local version.
     pub async fn local_record(&self, key: &ObjectKey, version: Option<VersionId>) -> Result<Object, RouteError> {
         let (bucket, key) = (self.bucket.id, key.clone());
-        let get = GetObject {
-            bucket,
-            key,
-            head: true,
-            range: RangeSpec::All,
-            condition: Default::default(),
-            version,
-            seq: None,
-        };
+        let get = GetObject::record(bucket, key, version);
         Ok(self.local.router.get(&self.bucket, STRONG, get).await?.object)
     }
 
