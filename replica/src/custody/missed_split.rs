@@ -57,7 +57,7 @@ pub fn check_may_append(member: &Member, parent: &RaftGroup, entries: &[RaftLogE
     // A claim outlasts a restart, but the map that led to it does not.
     let layout = member.layout();
     for child in upcoming_children(parent, entries).filter(|child| layout.map.group(*child).is_none()) {
-        if parent.index().is_claimed(child).map_err(CallError::unavailable)? {
+        if parent.index().would_discard_half(child).map_err(CallError::unavailable)? {
             return Err(not_arrived(child));
         }
     }
@@ -65,7 +65,7 @@ pub fn check_may_append(member: &Member, parent: &RaftGroup, entries: &[RaftLogE
     let Some(shard) = awaited_shard(member, parent) else { return Ok(()) };
     let is_inside = |range: HashRange| parent.index().range().is_some_and(|held| held.meets(&range));
     for place in layout.map.shards().filter(|place| place.group > parent.id() && place.range.is_some_and(is_inside)) {
-        if parent.index().is_claimed(place.group).map_err(CallError::unavailable)? {
+        if parent.index().would_discard_half(place.group).map_err(CallError::unavailable)? {
             claim(parent, &missing_shards(member, parent, mapped_range(member, parent.id())))?;
             return Err(not_arrived(shard));
         }
@@ -81,11 +81,7 @@ fn upcoming_children(parent: &RaftGroup, entries: &[RaftLogEntry]) -> impl Itera
         EntryPayload::Normal(Proposal(bytes)) => Envelope::split_child(bytes),
         _ => None,
     });
-
-    // The command is repeated if its result is unknown, and then has no effect.
-    let last_child = parent.index().lineage().child;
-    let planned = parent.index().planned().map(|split| split.child);
-    planned.into_iter().chain(split_off).filter(move |child| Some(*child) > last_child)
+    parent.index().planned().map(|split| split.child).into_iter().chain(split_off)
 }
 
 /// A shard of this node whose rows it has only in `parent`, according to the map.

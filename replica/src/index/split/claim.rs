@@ -50,6 +50,15 @@ impl Index {
         Ok(self.0.engine.get(KeySpace::Records, &key::pointer(child))?.is_some())
     }
 
+    /// Whether a split that has yet to be applied would discard the half of `child`, because that shard is claimed. The
+    /// pointer that a split writes itself is no claim, even while it is being synced or the command is repeated.
+    pub fn would_discard_half(&self, child: GroupId) -> Result<bool, IndexError> {
+        // In this order, the split's own pointer is never seen without its record.
+        let is_claimed = self.is_claimed(child)?;
+        let activated = *self.0.activated_child.lock();
+        Ok(is_claimed && Some(child) > activated.max(self.lineage().child))
+    }
+
     /// [Claims](Self::claim) a shard whose split this one has yet to apply. The locks keep the two from overlapping.
     pub fn claim_child(&self, child: GroupId) -> Result<(), IndexError> {
         let mut writer = self.0.writer.lock();

@@ -417,6 +417,7 @@ impl Index {
                 if PlantedBug::IdsForgotten.is_planted() { Default::default() } else { inner.requests.read().clone() };
             let index = Self::with(inner.engine.clone(), split.child, state, requests, Leftovers::default());
             newborn = Some(index);
+            *inner.activated_child.lock() = Some(split.child);
         }
         for (suffix, value) in changes.records {
             batch.push(parent.mutation(KeySpace::Records, &suffix, value));

@@ -1,8 +1,8 @@
 //! Shard splits. However far each member has prepared, both halves are consistent, identical on all members, and
 //! together equal to the original shard.
 
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 
 use holdfast_wire::bucket::BucketState;
 use holdfast_wire::configuration::Versioning;
@@ -456,8 +456,8 @@ fn a_split_needs_a_plan_that_fits() {
     assert_eq!(left, 0);
 }
 
-/// An engine that fails one write on request.
-struct Flaky(MemoryEngine, AtomicBool);
+/// An engine that fails one write on request, and can call a function while a write is visible but has not returned.
+struct Flaky(MemoryEngine, AtomicBool, OnceLock<Box<dyn Fn() + Send + Sync>>);
 
 impl EngineView for Flaky {
     fn get(&self, space: KeySpace, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
@@ -478,7 +478,7 @@ impl Engine for Flaky {
     fn write(&self, batch: Vec<Mutation>, durability: Durability) -> Result<(), EngineError> {
         match self.1.swap(false, Ordering::Relaxed) {
             true => Err(EngineError("it does not answer".into())),
-            false => self.0.write(batch, durability),
+            false => self.0.write(batch, durability).inspect(|()| self.2.get().into_iter().for_each(|call| call())),
         }
     }
 
@@ -497,7 +497,7 @@ impl Engine for Flaky {
 
 #[test]
 fn an_engine_that_fails_for_a_moment_costs_no_row() {
-    let flaky = Arc::new(Flaky(MemoryEngine::new(), AtomicBool::new(false)));
+    let flaky = Arc::new(Flaky(MemoryEngine::new(), AtomicBool::new(false), OnceLock::new()));
     let (mut ready, mut late) = (Member::on(flaky.clone()), Member::new());
     for member in [&mut ready, &mut late] {
         (0..12).for_each(|number| drop(member.apply(put(&format!("key-{number}"), inline("1")))));
@@ -531,4 +531,18 @@ fn halves_share_what_a_quota_left() {
     assert_eq!(shares, [QuotaShare { bytes: 40, objects: u64::MAX }, QuotaShare { bytes: 60, objects: u64::MAX }]);
     let late = Command::Quota { bucket: BucketId(1), round: 39, step: QuotaStep::Return { spare: share(0) } };
     assert_eq!(member.apply(late), CommandOutcome::None, "a round that knew one shard");
+}
+
+/// A follower would refuse its leader's heartbeats for as long as the sync takes.
+#[test]
+fn a_split_that_is_being_synced_is_not_taken_for_a_claim() {
+    let engine = Arc::new(Flaky(MemoryEngine::new(), AtomicBool::new(false), OnceLock::new()));
+    let mut member = Member::on(engine.clone());
+    member.apply(Command::PlanSplit(PLAN));
+    let (index, (seen, states)) = (member.index.clone(), std::sync::mpsc::channel());
+    let look = move || seen.send((index.is_claimed(CHILD).unwrap(), index.would_discard_half(CHILD).unwrap())).unwrap();
+    engine.2.get_or_init(|| Box::new(look));
+
+    member.split();
+    assert_eq!(states.try_iter().find(|(is_claimed, _)| *is_claimed), Some((true, false)));
 }

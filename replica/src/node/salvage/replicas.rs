@@ -124,7 +124,7 @@ impl StoredReplicas {
             }
             for entry in &entries {
                 if let Some(child) = Envelope::split_child(&entry.payload)
-                    && index.is_claimed(child).map_err(failed)?
+                    && index.would_discard_half(child).map_err(failed)?
                     && !is_in_force(&*self.engine, child).map_err(failed)?
                 {
                     // The split would discard the claimed half. The claim stays in case the node is started again.
