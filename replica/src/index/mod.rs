@@ -169,8 +169,8 @@ struct IndexInner {
     /// The preparation of a split, if one is in progress. Always locked after `writer`.
     halving: Mutex<Option<SplitBuilder>>,
     newborn: Mutex<Option<Index>>,
-    /// The last shard that this process has split off. It is set before the write that activates the shard.
-    activated_child: Mutex<Option<GroupId>>,
+    /// The child of the latest preparation, unless it is claimed. It stays after the split.
+    unclaimed_child: Mutex<Option<GroupId>>,
     checkpoints: Mutex<checkpoints::Checkpoints>,
     bucket_pool: OnceLock<BucketPool>,
     identity_history: Mutex<IdentityHistory>,
@@ -238,7 +238,7 @@ impl Index {
             leftovers,
             halving: Mutex::default(),
             newborn: Mutex::default(),
-            activated_child: Mutex::default(),
+            unclaimed_child: Mutex::default(),
             checkpoints: Mutex::default(),
             bucket_pool: OnceLock::new(),
             identity_history: Mutex::default(),

@@ -53,10 +53,10 @@ impl Index {
     /// Whether a split that has yet to be applied would discard the half of `child`, because that shard is claimed. The
     /// pointer that a split writes itself is no claim, even while it is being synced or the command is repeated.
     pub fn would_discard_half(&self, child: GroupId) -> Result<bool, IndexError> {
-        // In this order, the split's own pointer is never seen without its record.
-        let is_claimed = self.is_claimed(child)?;
-        let activated = *self.0.activated_child.lock();
-        Ok(is_claimed && Some(child) > activated.max(self.lineage().child))
+        let is_own = || *self.0.unclaimed_child.lock() == Some(child) || Some(child) <= self.lineage().child;
+
+        // The engine's reads can wait for the split's sync, and the split may begin during this one.
+        Ok(!is_own() && self.is_claimed(child)? && !is_own())
     }
 
     /// [Claims](Self::claim) a shard whose split this one has yet to apply. The locks keep the two from overlapping.
@@ -67,6 +67,7 @@ impl Index {
             return Ok(());
         }
 
+        self.0.unclaimed_child.lock().take_if(|unclaimed| *unclaimed == child);
         if let Some(mut builder) = halving.take_if(|builder| builder.split.child == child) {
             // The child's own index deletes the rows that were prepared for it.
             builder.halves[1].known = true;

@@ -93,6 +93,7 @@ impl SplitBuilder {
             .ok_or(IndexError::Corrupt { table: Table::Split as u8 })?;
         let generation = inner.generations.fetch_add(1, Ordering::Relaxed) + 1;
         let known = index.is_claimed(split.child)? && !PlantedBug::BornTwice.is_planted();
+        *inner.unclaimed_child.lock() = (!known).then_some(split.child);
         let mut highest = 0;
         if !known {
             // An earlier run of the process may have left a partial copy.
@@ -417,7 +418,6 @@ impl Index {
                 if PlantedBug::IdsForgotten.is_planted() { Default::default() } else { inner.requests.read().clone() };
             let index = Self::with(inner.engine.clone(), split.child, state, requests, Leftovers::default());
             newborn = Some(index);
-            *inner.activated_child.lock() = Some(split.child);
         }
         for (suffix, value) in changes.records {
             batch.push(parent.mutation(KeySpace::Records, &suffix, value));

@@ -53,7 +53,7 @@ impl HostedGroups {
     pub(super) fn will_split_off(&self, place: &GroupPlacement) -> bool {
         let Some(range) = place.range.filter(|_| !PlantedBug::BornEmpty.is_planted()) else { return false };
         let holds = |group: &Arc<RaftGroup>| group.index().range().is_some_and(|held| held.contains(range.first));
-        let has_claimed = |group: &RaftGroup| group.index().is_claimed(place.group).unwrap_or(false);
+        let has_claimed = |group: &RaftGroup| group.index().would_discard_half(place.group).unwrap_or(false);
         let gets_there = |group: &RaftGroup| self.dismissed_at(group).is_none() || may_be_applying_split(group);
         let creates = |group: &RaftGroup| gets_there(group) && !has_claimed(group);
         self.member.groups().iter().any(|group| group.id() < place.group && holds(group) && creates(group))
