@@ -239,7 +239,9 @@ impl Cluster {
 
             let failure = machine.died.lock().take().filter(|why| why != STOPPED);
             if let Some(why) = failure {
-                if machine.exited_ms > machine.excused_until_ms {
+                // A node that is joining notices the failure of its log only afterwards.
+                let has_log_failed = machine.excused_until_ms > machine.started_ms && why.contains("log has failed");
+                if machine.exited_ms > machine.excused_until_ms && !has_log_failed {
                     return Err(format!("no exit: {} has failed although its disk has not: {why}", name(at)));
                 }
                 self.journal.note(format!("{} has exited: {why}", name(at)));

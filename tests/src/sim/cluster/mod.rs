@@ -294,9 +294,7 @@ impl Cluster {
             let _span = tracing::error_span!("sim", ms = self.elapsed_ms, host = at + 1).entered();
             hosts[at].step(tick);
         }
-        if let Some(source) = &mut self.source {
-            source.host.step(tick);
-        }
+        self.source.iter_mut().for_each(|source| source.host.step(tick));
         for at in 0..self.machines.len() {
             if let Some(id) = self.node_id(at).filter(|id| self.unpaired.get(&at) != Some(id)) {
                 self.machines[at].id = Some(id);
