@@ -197,9 +197,7 @@ pub fn finder(fault: PlantedBug) -> Finder {
         PlantedBug::DeletedWithoutBytes => {
             Finder::Test("node::tests::salvaged_entries::no_entry_of_any_kind_stays_without_its_bytes")
         }
-        PlantedBug::SplitLinksKept => Finder::Test(
-            "node::tests::splitting::a_full_disk_drops_the_links_of_a_split_at_once_and_keeps_an_upload_in_flight",
-        ),
+        PlantedBug::SplitLinksKept => Finder::Test("node::tests::handover::the_parents_names_go_soon_after_a_split"),
         PlantedBug::HungDiskUnnoticed => {
             Finder::Test("node::tests::disk_faults::an_idle_leader_with_a_hung_disk_counts_as_down_until_it_thaws")
         }
