@@ -1,6 +1,7 @@
 //! Redis failures: it is down, hangs, runs out of memory, loses data, restarts with older data, or has other writers.
 
 use std::path::Path;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use super::*;
 use crate::file::{RealFiles, SimulatedFiles};
@@ -129,15 +130,17 @@ fn a_view_shows_whole_batches_while_others_are_written() {
     let engine = open(&server, data.path(), 1).unwrap();
     let pair = |number: u32| vec![put("a", &number.to_string()), put("z", &number.to_string())];
     engine.write(pair(0), Durability::Buffered).unwrap();
+    let views = AtomicU32::new(0);
+    let has_enough_views = || views.load(Ordering::Relaxed) > 10;
     std::thread::scope(|scope| {
         let writing = scope.spawn(|| {
-            for number in 1..1500 {
+            // On a busy machine, the writer goes on until the reader has had its turns.
+            for number in (1..100_000).take_while(|number| *number < 1500 || !has_enough_views()) {
                 let mut batch = pair(number);
                 batch.push(put(&format!("m{number}"), "x"));
                 engine.write(batch, Durability::Buffered).unwrap();
             }
         });
-        let mut views = 0;
         while !writing.is_finished() {
             let view = engine.snapshot();
             let first = get(&*view, "a");
@@ -146,9 +149,9 @@ fn a_view_shows_whole_batches_while_others_are_written() {
             let value = Bytes::from(first.unwrap());
             assert_eq!((&rows[0].1, &rows[rows.len() - 1].1), (&value, &value));
             assert_eq!((rows.len() - 2).to_string().as_bytes(), &value[..], "one row per batch");
-            views += 1;
+            views.fetch_add(1, Ordering::Relaxed);
         }
-        assert!(views > 10, "{views} views");
+        assert!(has_enough_views(), "{views:?} views");
     });
     assert_eq!(engine.stats().memory_bytes, 0, "nothing is kept for views that are closed");
 }
