@@ -96,6 +96,8 @@ pub struct RaftGroup {
     heard: Mutex<Instant>,
     synced: Mutex<SyncedPrefix>,
     pub(crate) arrivals: AppendArrivals,
+    /// Appends share it, and the claim of a shard that was split off excludes them.
+    pub(crate) append_gate: tokio::sync::RwLock<()>,
     open_votes: OpenVotes,
     /// The leadership in which this process has last proposed a resumption, and the time of that proposal.
     resumed: tokio::sync::Mutex<Option<(crate::raft::types::LeaderId, u64)>>,

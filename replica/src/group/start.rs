@@ -176,6 +176,7 @@ impl RaftGroup {
             heard: Mutex::new(Instant::now()),
             synced,
             arrivals: AppendArrivals::default(),
+            append_gate: tokio::sync::RwLock::default(),
             open_votes: OpenVotes::default(),
             resumed: tokio::sync::Mutex::default(),
             format,

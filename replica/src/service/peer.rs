@@ -243,10 +243,16 @@ async fn append(handler: Arc<Handler>, head: Bytes, payload: Body) -> PeerRespon
     handler.divergence.compare(&group, head.ballot, positions)?;
     let payload = group.arrivals.watch(payload).collect(ENTRIES_MAX).await?;
     let _storing = (!head.entries.is_empty()).then(|| group.arrivals.begin_storing());
-    let request = head.request(payload)?;
-    if request.prev_log_id.is_some() {
-        missed_split::check_may_append(&handler.member, &group, &request.entries)?;
-    }
+    let mut request = head.request(payload)?;
+    let _admitted = match missed_split::admit_append(&handler.member, &group, &request.entries).await {
+        Ok(admitted) => Some(admitted),
+        // Such a heartbeat keeps the leader in office, but it must not commit a split that the log has already.
+        Err(_) if request.prev_log_id.is_none() && request.entries.is_empty() => {
+            request.leader_commit = None;
+            None
+        }
+        Err(error) => return Err(error),
+    };
     let answer = group.append(request).await?;
     Ok((encode(&Appended::from(answer)), Body::empty()))
 }

@@ -13,6 +13,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::sleep;
 
 use super::hosted::HostedGroups;
+use crate::custody::missed_split::awaited_shards;
 use crate::file::{Files, Lane};
 use crate::format::Format;
 use crate::group::{GroupParts, Guards, RaftGroup, ReadRounds, Timings};
@@ -98,8 +99,8 @@ impl GroupStarter {
         }
     }
 
-    /// Starts the groups that the log holds or the map assigns to this node. `opened` has indexes that are open
-    /// already.
+    /// Starts the groups that the log holds, that the map assigns to this node, or whose split it has missed. `opened`
+    /// has indexes that are open already.
     pub async fn start_assigned(&self, mut opened: BTreeMap<GroupId, Index>) {
         let (hosted, member) = (&self.hosted, &self.hosted.member);
         let leaving = hosted.changing.lock().await;
@@ -107,7 +108,8 @@ impl GroupStarter {
         // Other nodes rely on what the log holds, so such a group is left only after a handover.
         let here: BTreeSet<GroupId> = hosted.log.groups().into_iter().chain(hosted.unstarted()).collect();
         let assigned = layout.map.groups.iter().filter(|place| place.voters.contains(&member.id()));
-        for group in &here | &assigned.map(|place| place.group).collect() {
+        let awaited = member.groups().into_iter().flat_map(|parent| awaited_shards(member, &parent));
+        for group in &here | &assigned.map(|place| place.group).chain(awaited).collect() {
             // Evaluate this for each group in turn, because its parent may have just been started.
             if member.group(group).is_err()
                 && (here.contains(&group) || !layout.map.group(group).is_some_and(|place| hosted.will_split_off(place)))

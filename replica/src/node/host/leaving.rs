@@ -33,7 +33,7 @@ impl GroupWorker for GroupLeaver {
     async fn work(&self, group: &Arc<RaftGroup>, activity: &Activity) {
         let hosted = &self.0;
         let Some(at) = hosted.dismissed_at(group) else { return };
-        if let Some(shard) = missed_split::awaited_shard(&hosted.member, group) {
+        if let Some(shard) = missed_split::awaited_shards(&hosted.member, group).first() {
             return activity.progress(format!("group {}: waiting for shard {shard}, which was split off", group.id()));
         }
 
@@ -198,6 +198,8 @@ impl HostedGroups {
         self.member.running().remove(group.id());
         group.stop().await;
         self.custody.forget(group.id());
+        // The group may have started from the engine just before its parent queued it.
+        self.split_off.lock().remove(&group.id());
         // The stopped replica makes no more promises. Its last vote and position are recorded before its log is
         // deleted.
         let left = async {

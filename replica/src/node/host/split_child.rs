@@ -8,7 +8,6 @@ use holdfast_wire::placement::GroupPlacement;
 use holdfast_wire::planted::PlantedBug;
 
 use super::hosted::HostedGroups;
-use crate::custody::missed_split::may_be_applying_split;
 use crate::group::RaftGroup;
 use crate::index::{Index, IndexError, is_in_force};
 use crate::position::{Ballot, Position};
@@ -54,7 +53,9 @@ impl HostedGroups {
         let Some(range) = place.range.filter(|_| !PlantedBug::BornEmpty.is_planted()) else { return false };
         let holds = |group: &Arc<RaftGroup>| group.index().range().is_some_and(|held| held.contains(range.first));
         let has_claimed = |group: &RaftGroup| group.index().would_discard_half(place.group).unwrap_or(false);
-        let gets_there = |group: &RaftGroup| self.dismissed_at(group).is_none() || may_be_applying_split(group);
+        let is_applying =
+            |group: &RaftGroup| group.log().state().committed.is_some_and(|at| at.index > group.applied());
+        let gets_there = |group: &RaftGroup| self.dismissed_at(group).is_none() || is_applying(group);
         let creates = |group: &RaftGroup| gets_there(group) && !has_claimed(group);
         self.member.groups().iter().any(|group| group.id() < place.group && holds(group) && creates(group))
     }

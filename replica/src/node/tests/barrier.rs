@@ -294,9 +294,9 @@ async fn voters_stay_from_a_split_until_the_map_lists_the_new_shard() {
     stand.until_voters(&[0, 1, 2]).await;
 }
 
-/// It has missed the split that created the shard, and the map has moved the shard elsewhere since.
-#[tokio::test(start_paused = true)]
-async fn a_split_does_not_wait_for_a_live_voter_that_does_not_run_the_shard() {
+/// Node 3 is down, and has missed the split that created the child. The map has moved the child away from it since,
+/// but that move cannot end while the guard lives.
+async fn moving_away_from_a_voter_that_missed_the_split() -> (Stand, impl Sized) {
     let mut stand = Stand::start(4, NodeConfig { log_retain_entries: 1, ..NodeConfig::default() }).await;
     stand.cluster.kill(3);
     for command in [Command::PlanSplit(SPLIT), Command::Split { child: CHILD, round: 1 }] {
@@ -310,10 +310,32 @@ async fn a_split_does_not_wait_for_a_live_voter_that_does_not_run_the_shard() {
     let is_purged = |at| stand.cluster.group(at).unwrap().log().first_index() > split_at;
     stand.cluster.until("no log has the split", || is_purged(1) && is_purged(2)).await;
 
-    let _blocked = stand.deprive(&[0], &[CHILD]).await;
+    let blocked = stand.deprive(&[0], &[CHILD]).await;
     let root = stand.cluster.host(stand.cluster.leading(GroupId::ROOT).await);
     let voters = stand.ids(&[0, 1, 2]).into_iter().collect();
     propose(root.member(), None, RootCommand::SetVoters { group: CHILD, voters }, soon()).await.unwrap();
+    (stand, blocked)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_voter_that_is_being_moved_away_gets_the_new_shard_before_it_discards_its_half() {
+    let (mut stand, blocked) = moving_away_from_a_voter_that_missed_the_split().await;
+    stand.cluster.start_node(3).await;
+    sleep(A_WHILE).await;
+    let host = stand.cluster.host(3);
+    let is_narrowed = || host.group(SHARD).is_ok_and(|parent| parent.index().last_split().is_some());
+    stand.cluster.until("it has the parent's snapshot", is_narrowed).await;
+    assert!(host.group(CHILD).is_ok_and(|child| child.index().range().is_some()));
+
+    drop(blocked);
+    stand.cluster.until("it has left the new shard", || host.group(CHILD).is_err()).await;
+}
+
+/// Release 0.3.0 installs the parent's snapshot without waiting for the new shard.
+#[tokio::test(start_paused = true)]
+async fn a_split_does_not_wait_for_a_live_voter_that_does_not_run_the_shard() {
+    let (mut stand, _blocked) = moving_away_from_a_voter_that_missed_the_split().await;
+    missed_split::install(&stand.cluster, 3, SHARD, &stand.leader().unwrap().index().snapshot());
     stand.cluster.start_node(3).await;
     sleep(A_WHILE).await;
     let child = stand.cluster.host(1).group(CHILD).unwrap();
