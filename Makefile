@@ -146,8 +146,9 @@ fix: toolchain ruff-tool
 	"$(TOOLS)/ruff/bin/ruff" format --no-cache
 	TEST_PROFILE=test .ci/cargo clippy --workspace --all-targets --fix --allow-dirty --allow-staged
 
+# The soak test limits the growth of memory, so it needs the allocator of packages.
 prove: toolchain tools
-	cargo build --profile prove --workspace --locked --features holdfast-tests/planted-faults --bins --example prove --example sim
+	cargo build --profile prove --workspace --locked --features holdfast-tests/planted-faults,holdfast/jemalloc --bins --example prove --example sim
 	cargo build --profile test --workspace --locked --features holdfast-tests/planted-faults --all-targets
 	program=$$(.ci/fuzz build) && FUZZ_PROGRAM="$$program" .ci/prove $(ARGS)
 
