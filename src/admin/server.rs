@@ -17,6 +17,9 @@ use super::route::{Route, RouteRequest};
 use crate::config::{Secret, peers};
 use crate::http::{Access, HttpBody, HttpHandler, error};
 
+/// The message of status 405.
+pub const UNSUPPORTED_METHOD: &str = "this path does not support this method";
+
 /// The routes with their context. Callers must have authorized the request. Cheap to clone.
 #[derive(Clone)]
 pub struct Api {
@@ -47,7 +50,7 @@ impl Api {
         // An unset shell variable in a command leaves a parameter empty.
         let empty_parameter = self.routes.iter().find_map(|route| route.spec.empty_parameter(path));
         Err(Box::new(match (other_method, empty_parameter) {
-            (true, _) => error(StatusCode::METHOD_NOT_ALLOWED, "this path does not support this method"),
+            (true, _) => error(StatusCode::METHOD_NOT_ALLOWED, UNSUPPORTED_METHOD),
             (false, Some(name)) => error(StatusCode::NOT_FOUND, &format!("the {} is empty", name.replace('_', " "))),
             (false, None) => error(StatusCode::NOT_FOUND, "no such resource"),
         }))

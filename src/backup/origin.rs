@@ -51,13 +51,10 @@ impl BackupOrigin for AdminClient {
     }
 
     async fn loss(&self, blob: &ListedBlob, attempt: usize) -> Result<Option<MissingCause>, ClientError> {
-        // For a server without the route.
-        holdfast_wire::needed_for_protocol!(5);
-
         match self.get(&format!("/v1/backup/groups/{}/blobs/{}/loss{}", blob.group, blob.id, query(attempt))).await {
             Ok(BlobLoss { lost: Some(true) }) => Ok(Some(MissingCause::Lost)),
             Ok(BlobLoss { lost: Some(false) }) => Ok(Some(MissingCause::Unreachable)),
-            // Earlier releases do not have the route.
+            // The blob is missing either way; only the cause is unknown.
             Ok(BlobLoss { lost: None }) | Err(ClientError::Refused(_)) => Ok(None),
             Err(error) => Err(error),
         }

@@ -71,6 +71,11 @@ impl CallError {
         Self::Unavailable { reason: reason.to_string() }
     }
 
+    /// The error for a request that remains only as a placeholder.
+    pub fn retired() -> Self {
+        Self::Malformed { reason: "no supported release sends this request".to_owned() }
+    }
+
     /// Whether a write that failed with this error was definitely not applied.
     pub fn certainly_not_applied(&self) -> bool {
         !matches!(self, Self::Unknown { .. })

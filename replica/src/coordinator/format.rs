@@ -33,9 +33,3 @@ pub async fn finalize(
     tracing::info!(format, "finalized the upgrade; a rollback to an older format is no longer possible");
     Ok(Response::Done)
 }
-
-/// Answers the requests with which release 0.2.0 raised the format. They never finalize the cluster.
-pub async fn confirm_baseline(coordinator: &Coordinator, deadline: Instant) -> Result<Response, CallError> {
-    holdfast_wire::needed_for_protocol!(5);
-    coordinator.member.group(GroupId::ROOT)?.raise_format(BASELINE, deadline).await.map(|()| Response::Done)
-}

@@ -99,9 +99,7 @@ fn dispatch(
         RootRequest::SetReplicas { request, replicas } => {
             commit(coordinator, request, RootCommand::SetReplicas { replicas }, deadline).boxed()
         }
-        RootRequest::RaiseKmsFormat | RootRequest::RaiseFormat { .. } => {
-            format::confirm_baseline(coordinator, deadline).boxed()
-        }
+        RootRequest::RaiseKmsFormat | RootRequest::RaiseFormat { .. } => async { Err(CallError::retired()) }.boxed(),
         RootRequest::Finalize { format, checked } => format::finalize(coordinator, format, checked, deadline).boxed(),
     }
 }

@@ -8,6 +8,8 @@
 //! | Those that move a blob's bytes, which gateways also make | [`holdfast_fragments::protocol`] |
 //! | Those that give an empty node its identity | [`node::protocol`](crate::node::protocol) |
 //! | The report of a machine with several disks | `cluster::machines` of the binary |
+//!
+//! Two sites are no peers. They use the S3 port, and their calls are `PartnerCall` and `SiteCall` of `gateway/sync`.
 
 mod custody;
 mod raft;

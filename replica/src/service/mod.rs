@@ -136,9 +136,8 @@ async fn answer(handler: Arc<Handler>, request: Request, body: Body) -> ServiceR
             list.shards.iter().try_for_each(|shard| handler.divergence.check(shard.group))?;
             done(Box::pin(read::list_shards(&handler, list, deadline)).await?)
         }
-        Request::Root(request) | Request::AnonymousRoot(request) => {
-            // For `AnonymousRoot`, which then remains only as a placeholder.
-            holdfast_wire::needed_for_protocol!(5);
+        Request::AnonymousRoot(_) => Err(CallError::retired()),
+        Request::Root(request) => {
             handler.divergence.check(GroupId::ROOT)?;
             let deadline = coordinator::deadline(&handler.member, DEFAULT_TIMEOUT);
             done(Box::pin(place::handle_root(&handler, request, deadline)).await?)

@@ -27,11 +27,6 @@ use crate::command::{CommandError, CommandResult, failed};
 pub const FINALIZE_PATH: &str = "/v1/cluster/finalize";
 
 const UNKNOWN_OUTCOME: &str = "the cluster may have been finalized, so repeat the command and do not roll back";
-holdfast_wire::needed_for_protocol!(5);
-/// The error of release 0.2.0, which lacks the route.
-const UNKNOWN_ROUTE: &str = "no such resource";
-const OLDER_RELEASE: &str =
-    "cannot finalize: the responding node runs an older release; upgrade every node and gateway first";
 
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -197,9 +192,6 @@ async fn send(client: &AdminClient, request: FinalizeRequest, deadline: Instant)
     loop {
         let error = match client.request(FINALIZE_PATH, &request).await {
             Ok(finalized) => return Ok(finalized),
-            Err(ClientError::Refused(reason)) if reason == UNKNOWN_ROUTE => {
-                ClientError::Refused(OLDER_RELEASE.to_owned())
-            }
             Err(error) => error,
         };
 
@@ -236,20 +228,11 @@ fn text(&Finalized { previous, format, dry_run }: &Finalized) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use holdfast_wire::format::BASELINE;
-    use holdfast_wire::handshake::ClusterSecret;
-    use holdfast_wire::seam::{Net, Seams, TcpNet};
 
     use super::*;
-    use crate::admin::Admin;
-    use crate::admin::server::{AdminServer, Api};
     use crate::cluster::status::tests::healthy;
     use crate::cluster::tests::cluster;
-    use crate::config::ClientConfig;
-    use crate::host;
-    use crate::http::serve;
 
     fn upgraded(callers: &[&str], gateways: &[&str]) -> Result<FormatReport, CallError> {
         Ok(FormatReport {
@@ -300,21 +283,6 @@ mod tests {
         view.heartbeats[0].0.cluster_format = Some(PREVIOUS_BASELINE);
 
         assert_eq!(known_format(&cluster(Some(view))), PREVIOUS_BASELINE);
-    }
-
-    #[tokio::test]
-    async fn a_node_without_the_route_is_reported_as_an_older_release() {
-        let listener = TcpNet.listen("127.0.0.1:0").await.unwrap();
-        let url = format!("http://{}", listener.local_addr().unwrap());
-        let admin = Admin::new(cluster(None), &ClusterSecret::new(""), Seams::real());
-        let older = AdminServer::new(Api::new(admin, Vec::new()), None);
-        let server = serve(listener, false, Arc::new(older), (&Default::default(), &[]), &Seams::real());
-
-        let config = ClientConfig { admin: url, token: None, ca: None, name: None };
-        let client = AdminClient::new(Arc::new(TcpNet), config, &host::sources()).unwrap();
-        let refused = send(&client, FinalizeRequest { format: None, dry_run: true }, Instant::now()).await;
-        assert_eq!(refused.map_err(|failure| failure.error.to_string()), Err(OLDER_RELEASE.to_owned()));
-        server.stop().await;
     }
 
     #[tokio::test(start_paused = true)]

@@ -7,6 +7,7 @@ use clap::Args;
 use super::purged::PurgedView;
 use super::{DeletedView, LIST_MAX, RestoreStart, UndeleteRequest, Undeleted};
 use crate::admin::client::ClientError;
+use crate::admin::server::UNSUPPORTED_METHOD;
 use crate::command::api::{ApiArgs, ApiConnection, encode};
 use crate::command::pages::PagePrinter;
 use crate::command::print::Stream::Stderr;
@@ -175,13 +176,13 @@ fn next_pending<'a>(
     Some((UndeleteRequest { keys, prefix: None, version, replace }, pending))
 }
 
-/// `None` if the server refuses, as release 0.3.0 does.
+/// `None` if the server states that it has no such call, as release 0.3.0 does.
 async fn start_time(api: &ApiConnection, bucket: &str) -> Result<Option<String>, ClientError> {
     holdfast_wire::needed_for_protocol!(5);
     match api.client.get::<RestoreStart>(&format!("{bucket}/undelete")).await {
         Ok(start) => Ok(Some(start.started)),
-        Err(error @ ClientError::Unreachable { .. }) => Err(error),
-        Err(_) => Ok(None),
+        Err(ClientError::Refused(reason)) if reason == UNSUPPORTED_METHOD => Ok(None),
+        Err(error) => Err(error),
     }
 }
 

@@ -79,6 +79,7 @@ impl Restorer<'_> {
             }
             Some(_) => return Err(OperationError::UnexpectedResponse.into()),
             None if self.started_ms.is_some() => {
+                holdfast_wire::needed_for_protocol!(5);
                 Err("the leader of its shard is too old to continue a restore".to_owned())
             }
             None => self.write(&key, self.undelete(&key, seq)).await?,

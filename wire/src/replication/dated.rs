@@ -34,12 +34,6 @@ impl DatedRecords {
     }
 }
 
-impl From<RecordPage> for DatedRecords {
-    fn from(RecordPage { records, more }: RecordPage) -> Self {
-        Self { records, more, noncurrent_ms: TrailingField(None) }
-    }
-}
-
 impl From<DatedRecords> for RecordPage {
     fn from(DatedRecords { records, more, .. }: DatedRecords) -> Self {
         Self { records, more }

@@ -76,7 +76,7 @@ pub enum Request {
     Handover(HandoverRequest),
     /// A request about change feeds. Releases before format 3 refuse it.
     Feed(FeedRequest),
-    /// The same as [`Root`](Self::Root). Only release 0.2.0 sends it, for anonymous clients.
+    /// A placeholder. Only release 0.2.0 sent it.
     AnonymousRoot(RootRequest),
     /// A listing of several shards. The response is their merged page, and any shard's error fails the request.
     ListShards(ListShards),

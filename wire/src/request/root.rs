@@ -175,12 +175,12 @@ pub enum RootRequest {
         request: RequestId,
         replicas: u8,
     },
-    /// Like [`RaiseFormat`](Self::RaiseFormat), for format 3.
+    /// A placeholder, like [`RaiseFormat`](Self::RaiseFormat).
     RaiseKmsFormat,
     /// Returns a bucket once every shard has its current settings. An interrupted change is visible in the root group
     /// before the shards follow it, so a caller that finds nothing to change must send this before it reports success.
     ConfirmBucket { name: BucketName },
-    /// Raises the root group to format 4. Only release 0.2.0 sends it, before a shard uses that format.
+    /// A placeholder. Only release 0.2.0 sent it.
     RaiseFormat { format: u8 },
     /// Reads everything that concerns a pair of sites (linearizable).
     SiteSettings {

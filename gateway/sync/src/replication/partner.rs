@@ -130,15 +130,14 @@ impl Partner {
         Some(Pairing { scope: PairScope::of(bucket), partner: self.to?.cluster, era: self.origin?.era })
     }
 
-    /// Asks what the partner was last told; `None` if it runs an older release.
-    pub(super) async fn recall(&self) -> Result<Option<StandbyMemory>, ReplicationError> {
-        match self.call_if_known(PartnerCall::Recall).await? {
-            Some(PartnerResponse::Recalled { report, heard_ms, heard_revision, witnessed }) => {
+    /// Asks what the partner was last told.
+    pub(super) async fn recall(&self) -> Result<StandbyMemory, ReplicationError> {
+        match self.call(PartnerCall::Recall).await? {
+            PartnerResponse::Recalled { report, heard_ms, heard_revision, witnessed } => {
                 let stamp = heard_revision.map(AnnouncementStamp);
-                Ok(Some(StandbyMemory { report, complete_ms: heard_ms, stamp, witnessed: witnessed.0 }))
+                Ok(StandbyMemory { report, complete_ms: heard_ms, stamp, witnessed: witnessed.0 })
             }
-            Some(_) => Err(unexpected_response()),
-            None => Ok(None),
+            _ => Err(unexpected_response()),
         }
     }
 
@@ -161,17 +160,15 @@ impl Partner {
         }
     }
 
-    /// Lists the versions of this bucket's standby, with their noncurrent times unless it runs an older release.
+    /// Lists the versions of this bucket's standby, with their noncurrent times.
     pub async fn dated_records(
         &self,
         after: Option<(String, Seq)>,
         limit: u32,
     ) -> Result<DatedRecords, ReplicationError> {
-        holdfast_wire::needed_for_protocol!(5);
-        match self.call_if_known(PartnerCall::DatedRecords { after: after.clone(), limit }).await? {
-            Some(PartnerResponse::DatedRecords(page)) => Ok(page),
-            Some(_) => Err(unexpected_response()),
-            None => self.records(after, limit, true).await.map(DatedRecords::from),
+        match self.call(PartnerCall::DatedRecords { after, limit }).await? {
+            PartnerResponse::DatedRecords(page) => Ok(page),
+            _ => Err(unexpected_response()),
         }
     }
 
@@ -194,15 +191,6 @@ impl Partner {
     /// Sends a call without data.
     pub(super) async fn call(&self, call: PartnerCall) -> Result<PartnerResponse, ReplicationError> {
         self.send(call, 0, stream::empty().boxed()).await
-    }
-
-    /// Like [`call`](Self::call); `None` if the other site runs a release that does not know the call.
-    pub(super) async fn call_if_known(&self, call: PartnerCall) -> Result<Option<PartnerResponse>, ReplicationError> {
-        holdfast_wire::needed_for_protocol!(5);
-        match self.call(call).await {
-            Err(error) if is_unknown_call(&error) => Ok(None),
-            response => response.map(Some),
-        }
     }
 
     /// Sends a call and `len` bytes of data, once. A refusal is an error.
@@ -258,12 +246,6 @@ impl Partner {
 
 /// The reason that stands for [`UNREADABLE`].
 const NOT_UNDERSTOOD: &str = "the request was damaged, or is of a version that it does not support; its log says which";
-
-/// Whether the other site may run a release that does not know the call.
-pub(super) fn is_unknown_call(error: &ReplicationError) -> bool {
-    holdfast_wire::needed_for_protocol!(5);
-    matches!(error, ReplicationError::Partner(PartnerRefusal::Other(reason)) if reason == NOT_UNDERSTOOD)
-}
 
 /// Fails unless the response is [`PartnerResponse::Done`].
 pub(super) fn done(response: PartnerResponse) -> Result<(), ReplicationError> {

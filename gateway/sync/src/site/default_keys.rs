@@ -10,7 +10,6 @@ use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::bucket_query::BucketFilter;
 use holdfast_wire::configuration::Document;
 use holdfast_wire::encryption::KmsChoice;
-use holdfast_wire::replication::ReplicationLink;
 use holdfast_wire::site::{KEY_EXAMPLES, SiteQuery};
 use serde::{Deserialize, Serialize};
 
@@ -19,7 +18,6 @@ use super::partner::SitePartner;
 use super::protocol::{SiteAnswer, SiteCall};
 use super::readiness::Readiness;
 use super::{SiteError, SiteReplicator};
-use crate::replication::control::ControlError;
 
 /// The maximum number of keys in one call. They are tried concurrently.
 pub(super) const KEYS_PER_CALL: usize = 32;
@@ -54,20 +52,15 @@ impl SiteReplicator {
         let users = Vec::from_iter(buckets_by_key(&members));
         for batch in users.chunks(KEYS_PER_CALL) {
             let keys: Vec<DefaultKey> = batch.iter().map(|(key, _)| key.clone()).collect();
-            let call = partner.call_if_known(SiteCall::TryKeys(keys.clone()));
+            let call = partner.call(SiteCall::TryKeys(keys.clone()));
             let (local_errors, answer) = join(self.errors_at_primary(partner, &keys), call).await;
             let standby_errors = match answer? {
-                Some(SiteAnswer::KeysTried(errors)) if errors.len() == keys.len() => Some(errors),
-                Some(_) => return Err(SiteError::unexpected_response()),
-                None => None,
+                (_, SiteAnswer::KeysTried(errors)) if errors.len() == keys.len() => errors,
+                _ => return Err(SiteError::unexpected_response()),
             };
 
             for (at, (_, buckets)) in batch.iter().enumerate() {
-                let local_error = local_errors[at].as_deref();
-                match &standby_errors {
-                    Some(errors) => judge(&subject(buckets), local_error, errors[at].as_deref(), readiness),
-                    None => Box::pin(self.try_at_older_standby(buckets, local_error, readiness)).await,
-                }
+                judge(&subject(buckets), local_errors[at].as_deref(), standby_errors[at].as_deref(), readiness);
             }
         }
         Ok(())
@@ -108,30 +101,6 @@ impl SiteReplicator {
         }
         join_all(attempts).await
     }
-
-    /// A standby of release 0.2.0 tries a key only in the rehearsal of a bucket. That also fails if the key does at this
-    /// site, or if the bucket exceeds its quota.
-    async fn try_at_older_standby(&self, buckets: &[&Bucket], local_error: Option<&str>, readiness: &mut Readiness) {
-        holdfast_wire::needed_for_protocol!(5);
-        let subject = subject(buckets);
-        if let Some(cause) = local_error {
-            readiness.warnings.push(format!(
-                "{subject} fails at this site, and the standby's release cannot report whether it does there: {cause}"
-            ));
-            return;
-        }
-
-        let Some((bucket, link)) = example(buckets) else {
-            readiness.warnings.push(format!("it is unknown whether {subject} works at the standby"));
-            return;
-        };
-        let cause = match self.replicator.request_rehearsal(bucket, &link).await {
-            Ok(()) => return,
-            Err(ControlError::NotDemoted(blocker)) => blocker.to_string(),
-            Err(error) => error.to_string(),
-        };
-        readiness.obstacles.push(format!("bucket {}: {cause}", bucket.name));
-    }
 }
 
 fn buckets_by_key(members: &[Bucket]) -> BTreeMap<DefaultKey, Vec<&Bucket>> {
@@ -144,12 +113,6 @@ fn buckets_by_key(members: &[Bucket]) -> BTreeMap<DefaultKey, Vec<&Bucket>> {
         }
     }
     users
-}
-
-/// A bucket that has a copy at the standby, and preferably no quota.
-fn example<'a>(buckets: &[&'a Bucket]) -> Option<(&'a Bucket, ReplicationLink)> {
-    let linked = buckets.iter().filter_map(|bucket| Some((*bucket, ReplicationLink::of(bucket)?)));
-    linked.filter(|(_, link)| link.partner.is_some()).min_by_key(|(bucket, _)| bucket.configuration.quota.is_some())
 }
 
 fn subject(buckets: &[&Bucket]) -> String {

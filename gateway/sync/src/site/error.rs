@@ -40,7 +40,7 @@ pub enum SiteError {
     /// The other site has understood the request and rejected it. The text is its own.
     #[error("the other site refused, and says: {0}")]
     Partner(String),
-    /// The other site could not decode the request, usually because it runs an older release. The text is its own.
+    /// The other site could not decode the request, which was damaged or is too new for it. The text is its own.
     #[error("the other site refused, and says: {0}")]
     Unreadable(String),
     #[error("secret keys are sent only over https or to a loopback address, so remote {0:?} needs an https endpoint")]

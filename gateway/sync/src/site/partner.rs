@@ -64,16 +64,6 @@ impl SitePartner {
         self.call(SiteCall::Probe).await.map(|(report, _)| report)
     }
 
-    /// Like [`call`](Self::call), for a call that an older release cannot read. Returns `None` in that case.
-    pub async fn call_if_known(&self, call: SiteCall) -> Result<Option<SiteAnswer>, SiteError> {
-        holdfast_wire::needed_for_protocol!(5);
-        match self.call(call).await {
-            Ok((_, answer)) => Ok(Some(answer)),
-            Err(SiteError::Unreadable(_)) => Ok(None),
-            Err(error) => Err(error),
-        }
-    }
-
     /// Like [`probe`](Self::probe). The state of a site that runs release 0.2.0 is the default.
     pub async fn probe_state(&self) -> Result<(SitePeer, PartnerState), SiteError> {
         holdfast_wire::needed_for_protocol!(5);

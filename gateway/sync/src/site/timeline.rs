@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use holdfast_wire::format::TIMELINE_FORMAT;
 use holdfast_wire::placement::HashRange;
 use holdfast_wire::replication::{PairScope, TimelineVerdict, WitnessChange, WitnessedPositions};
 use holdfast_wire::site::{SiteChange, SiteLink};
@@ -66,10 +67,11 @@ impl SiteReplicator {
     }
 
     async fn find_lost_here(&self, link: &SiteLink, within: Duration) -> Result<TimelineVerdict, SiteError> {
-        let witnessed = match self.partner(&link.remote).await?.call_if_known(SiteCall::Witnessed).await? {
-            Some(SiteAnswer::Witnessed(witnessed)) => witnessed,
-            Some(_) => return Err(SiteError::unexpected_response()),
-            None => None,
+        let witnessed = match self.partner(&link.remote).await?.call(SiteCall::Witnessed).await {
+            Ok((_, SiteAnswer::Witnessed(witnessed))) => witnessed,
+            Ok(_) => return Err(SiteError::unexpected_response()),
+            Err(SiteError::Unreadable(_)) if !self.partner_has_timelines(link).await? => None,
+            Err(error) => return Err(error),
         };
 
         Ok(self.replicator.find_own_losses(witnessed.as_ref(), link.era, HashRange::ALL, within).await)
@@ -85,16 +87,22 @@ impl SiteReplicator {
             return Ok(TimelineVerdict::Intact);
         }
 
-        // For a partner that cannot read the call.
-        holdfast_wire::needed_for_protocol!(5);
         let call = SiteCall::FindLost { positions: positions.clone(), within };
         match self.partner(&link.remote).await?.call(call).await {
             Ok((report, _)) if report.cluster != pairing.partner => Ok(TimelineVerdict::Unknown),
             Ok((_, SiteAnswer::Verdict(verdict))) => Ok(verdict),
             Ok(_) => Err(SiteError::unexpected_response()),
             // Only older volumes let it run an older release again.
-            Err(SiteError::Unreadable(_)) => Ok(TimelineVerdict::Lost(positions)),
+            Err(SiteError::Unreadable(_)) if !self.partner_has_timelines(link).await? => {
+                Ok(TimelineVerdict::Lost(positions))
+            }
             Err(error) => Err(error),
         }
+    }
+
+    /// Whether the partner states a format with timelines. If it does, a call that it cannot read was damaged.
+    async fn partner_has_timelines(&self, link: &SiteLink) -> Result<bool, SiteError> {
+        holdfast_wire::needed_for_protocol!(5);
+        Ok(self.partner(&link.remote).await?.probe_state().await?.1.format >= TIMELINE_FORMAT)
     }
 }

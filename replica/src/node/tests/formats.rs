@@ -134,11 +134,12 @@ async fn no_shard_of_a_new_cluster_gets_a_bucket_in_an_older_format() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_request_of_the_previous_release_raises_the_format_beyond_its_own() {
+async fn no_retired_request_raises_the_format() {
     let cluster = Cluster::upgraded().await;
     cluster.delete_with_parts("many", 1600).await;
     for raise in [RootRequest::RaiseKmsFormat, RootRequest::RaiseFormat { format: NEWEST }] {
-        assert_eq!(cluster.ask(Request::AnonymousRoot(raise)).await, Response::Done);
+        let root = cluster.running_node(cluster.leading(GroupId::ROOT).await).service();
+        assert_eq!(root.call(Request::Root(raise), Body::empty()).await.err(), Some(CallError::retired()));
     }
 
     sleep(Duration::from_secs(5)).await;

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 
 use super::machine::SelectionError;
 use super::{DrainNode, RemoveNode, machine, ordinal};
-use crate::admin::client::{AdminClient, ClientError};
+use crate::admin::client::AdminClient;
 use crate::cluster::status::drain::DrainProgress;
 use crate::cluster::status::{ClusterStatus, NodeView, drain};
 use crate::command::api::encode;
@@ -24,8 +24,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the root leader and then the responding process may take to learn a node's machine.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(25);
-const NODE_IS_OLDER: &str = "a node runs an older release that can lose objects during drains, removals \
-    and splits: upgrade all nodes first";
 
 #[derive(Debug, Subcommand)]
 pub enum NodeAction {
@@ -146,19 +144,6 @@ enum WaitMode {
     Once,
 }
 
-/// Finds a node that is to be drained or removed. Nodes of an older release would go ahead although that is not safe,
-/// so the client refuses too.
-fn leaving<'a>(status: &'a ClusterStatus, node: &str) -> Result<&'a NodeView, CommandError> {
-    holdfast_wire::needed_for_protocol!(5);
-    let found = status.node(node).ok_or_else(|| failed(format!("node {node} does not exist")))?;
-    // Dead nodes cannot be upgraded, so they do not block the removal of a dead node.
-    let is_unsafe = |node: &NodeView| !node.custody && node.heartbeat_age_ms.is_some() && (node.alive || found.alive);
-    if status.nodes.iter().any(is_unsafe) {
-        return Err(failed(NODE_IS_OLDER));
-    }
-    Ok(found)
-}
-
 fn drain_request(node: &str, drain: bool) -> DrainNode {
     DrainNode { node: node.to_owned(), drain, together_with: Vec::new(), allow_shared_zones: false }
 }
@@ -215,20 +200,8 @@ async fn start_drains(
     nodes.sort_by_key(|node| node.alive);
     let names: Vec<String> = nodes.iter().map(|node| node.name.clone()).collect();
     let Some((node, others)) = names.split_first() else { return Ok(()) };
-    let (status, nodes) = (client.status().await?, || names.iter());
-    nodes().try_for_each(|node| leaving(&status, node).map(drop))?;
     let request = DrainNode { together_with: others.to_vec(), allow_shared_zones, ..drain_request(node, true) };
-    holdfast_wire::needed_for_protocol!(5);
-    match client.post(DRAIN_PATH, &request).await {
-        // The previous release knows neither field.
-        Err(ClientError::Invalid(_)) if allow_shared_zones || !others.is_empty() => {
-            for node in nodes() {
-                client.post(DRAIN_PATH, &drain_request(node, true)).await?;
-            }
-            Ok(())
-        }
-        started => Ok(started?),
-    }
+    Ok(client.post(DRAIN_PATH, &request).await?)
 }
 
 /// Reports the progress of the drain of `node`.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use tokio::time::sleep;
 
-use super::{POLL_INTERVAL, leaving};
+use super::POLL_INTERVAL;
 use crate::admin::client::AdminClient;
 use crate::cluster::RemovalRisk;
 use crate::cluster::status::drain::DrainProgress;
@@ -25,7 +25,7 @@ pub async fn run(client: &AdminClient, mut request: RemoveNode) -> Result<(), Co
         return finish(client, id, request.lose_data).await;
     }
 
-    let leaving = leaving(&status, &request.node)?;
+    let leaving = status.node(&request.node).ok_or_else(|| failed(format!("node {} does not exist", request.node)))?;
     if let Err(costs @ RemovalRisk::LastSpare { .. }) = safety::check(&status, leaving)
         && !request.last_spare
         // The server refuses that removal in any case.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_gateway_iam::root_only::RELEASED_SID;
-use holdfast_wire::replication::{ReplicationRefusal, SiteRole};
+use holdfast_wire::replication::SiteRole;
 
 use super::batch::{ReplicateReport, statuses};
 use crate::admin::client::AdminClient;
@@ -81,23 +81,13 @@ async fn preview(
     report: &ReplicateReport,
     to: Option<&str>,
 ) -> Result<StartPreview, CommandError> {
-    // For a server without the preview of a bucket that is not replicated yet.
-    holdfast_wire::needed_for_protocol!(5);
-
     let (mut preview, mut compared, mut after) = (StartPreview::default(), 0, None);
     let mut throttle = ReportThrottle::default();
     loop {
         let parameters = [("to", to), ("after", after.as_deref())];
         let query: Vec<_> =
             parameters.iter().filter_map(|(name, value)| Some(format!("{name}={}", encode((*value)?)))).collect();
-        let page: OverwriteList = match client.get(&format!("{}?{}", report.path("overwrites"), query.join("&"))).await
-        {
-            // An older release has no preview for a bucket that is not replicated yet.
-            Err(error) if error.to_string().contains(&ReplicationRefusal::NotReplicated.to_string()) => {
-                return Ok(preview);
-            }
-            page => page?,
-        };
+        let page: OverwriteList = client.get(&format!("{}?{}", report.path("overwrites"), query.join("&"))).await?;
         let lists = [
             (&mut preview.destroyed, page.objects),
             (&mut preview.superseded, page.superseded),

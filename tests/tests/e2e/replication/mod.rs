@@ -1,6 +1,7 @@
 //! Replication between two real clusters: to a standby, to an ordinary bucket, and the switch of sites.
 
 mod access;
+mod damaged;
 mod destination;
 mod drill;
 mod forced;

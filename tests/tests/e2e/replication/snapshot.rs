@@ -36,7 +36,7 @@ impl DiskSnapshot {
     }
 }
 
-async fn restart(site: &mut Site, change: impl FnOnce(&Path) -> std::io::Result<()>) -> Test {
+pub(super) async fn restart(site: &mut Site, change: impl FnOnce(&Path) -> std::io::Result<()>) -> Test {
     let cluster = &mut site.cluster;
     let node = cluster.node(0);
     node.kill();

@@ -45,7 +45,7 @@ pub use self::divergence::{DivergenceKind, DivergenceTotals, DivergentVersion};
 pub use self::error::ControlError;
 pub use self::keep::UnsuitableBucket;
 pub use self::preview::{EffectKind, ForeseenEffect, OverwritePage};
-pub use self::profile::{SiteComparison, SiteMismatch};
+pub use self::profile::SiteMismatch;
 pub use self::promote::{Promotion, PromotionFacts, PromotionOutcome, PromotionWarning};
 pub(crate) use self::promote::{is_remote_misconfigured, promotion_obstacle};
 use super::{ReplicationError, Replicator};

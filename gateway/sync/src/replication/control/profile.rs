@@ -47,17 +47,6 @@ fn site_text(is_here: bool) -> &'static str {
     if is_here { "this" } else { "the other" }
 }
 
-/// What the other site has said about itself.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum SiteComparison {
-    Compared(Vec<SiteMismatch>),
-    /// It runs a release that has no profile, and that cannot rehearse a promotion either.
-    OlderRelease {
-        /// The access key with which it calls this site.
-        calls_with: String,
-    },
-}
-
 impl SiteMismatch {
     /// Compares the names of a bucket and of its partner.
     pub fn of_names(here: &str, there: &str) -> Option<Self> {
@@ -82,18 +71,11 @@ impl SiteMismatch {
 
 impl Replicator {
     /// Compares the profile of a paired bucket with its partner's.
-    pub async fn compare_sites(&self, bucket: &Bucket) -> Result<SiteComparison, ControlError> {
+    pub async fn compare_sites(&self, bucket: &Bucket) -> Result<Vec<SiteMismatch>, ControlError> {
         let link = link_of(bucket)?;
-        match contact(async { self.partner(bucket, &link.other).await?.call_if_known(PartnerCall::Profile).await })
-            .await?
-        {
-            Some(PartnerResponse::Profile(there)) => {
-                Ok(SiteComparison::Compared(SiteMismatch::of_profiles(&self.profile(bucket).await?, &there)))
-            }
-            Some(_) => Err(unexpected_response().into()),
-            None => {
-                Ok(SiteComparison::OlderRelease { calls_with: self.partner_report(bucket, &link).await?.calls_with })
-            }
+        match contact(async { self.partner(bucket, &link.other).await?.call(PartnerCall::Profile).await }).await? {
+            PartnerResponse::Profile(there) => Ok(SiteMismatch::of_profiles(&self.profile(bucket).await?, &there)),
+            _ => Err(unexpected_response().into()),
         }
     }
 

@@ -175,7 +175,7 @@ impl Replicator {
             return Ok(true);
         }
         let memory = self.partner(bucket, &link.other).await?.recall().await?;
-        Ok(memory.and_then(|memory| memory.stamp).is_some_and(|stamp| stamp.0 > 0))
+        Ok(memory.stamp.is_some_and(|stamp| stamp.0 > 0))
     }
 
     /// Fences a standby, so that it follows this bucket only after `demote` has named what it loses.
@@ -186,7 +186,7 @@ impl Replicator {
         standby: &SiteReport,
     ) -> Result<Option<SiteReport>, ReplicationError> {
         let partner = self.partner(bucket, &link.other).await?.addressed_to(standby.id);
-        partner.call_if_known(PartnerCall::Halt(standby.era)).await?;
+        partner.call(PartnerCall::Halt(standby.era)).await?;
         partner.probe().await
     }
 

@@ -45,18 +45,14 @@ pub(in crate::replication) enum RehearsalError {
 }
 
 impl Replicator {
-    /// Has the standby rehearse its promotion. A standby of an older release cannot, which is no error.
-    pub(crate) async fn request_rehearsal(&self, bucket: &Bucket, link: &ReplicationLink) -> Result<(), ControlError> {
+    /// Has the standby rehearse its promotion.
+    pub(super) async fn request_rehearsal(&self, bucket: &Bucket, link: &ReplicationLink) -> Result<(), ControlError> {
         if PlantedBug::WayBackUntried.is_planted() {
             return Ok(());
         }
-        let call = async { self.partner(bucket, &link.other).await?.call_if_known(PartnerCall::Rehearse).await };
+        let call = async { self.partner(bucket, &link.other).await?.call(PartnerCall::Rehearse).await };
         match timeout(REHEARSAL_TIMEOUT, Box::pin(call)).await.unwrap_or_else(|_| Err(RemoteError::Timeout.into())) {
-            Ok(Some(response)) => Ok(done(response)?),
-            Ok(None) => {
-                tracing::warn!(bucket = %bucket.name, "the standby is too old for a rehearsal; demoting without one");
-                Ok(())
-            }
+            Ok(response) => Ok(done(response)?),
             Err(ReplicationError::Partner(PartnerRefusal::Other(why))) => Err(SwitchBlocker::NotReady(why).into()),
             Err(error) => Err(SwitchBlocker::Failed(ControlError::from(error).to_string()).into()),
         }

@@ -42,8 +42,6 @@ pub struct HistoryChecks(Mutex<BTreeMap<BucketId, Option<(Instant, HistoryCheck)
 /// The result of a comparison that has not found the standby ahead.
 #[derive(Clone, Copy, Debug)]
 pub struct HistoryCheck {
-    /// Whether the standby knows the calls of the gate. One that runs an older release does not.
-    pub has_gate: bool,
     /// The time that the standby was last told, in Unix milliseconds.
     heard_ms: Option<u64>,
 }
@@ -92,9 +90,7 @@ impl Replicator {
         link: &ReplicationLink,
     ) -> Result<HistoryCheck, ReplicationError> {
         let partner = self.partner(bucket, &link.other).await?;
-        let Some(memory) = partner.recall().await? else {
-            return Ok(HistoryCheck { has_gate: false, heard_ms: None });
-        };
+        let memory = partner.recall().await?;
         // These reads come last, so they include whatever was stored before the standby was told.
         let (now, progress) = (self.same_bucket_now(bucket).await?, self.progress_now(bucket).await?);
         let link = ReplicationLink::of(&now).ok_or(ReplicationRefusal::NotReplicated)?;
@@ -112,7 +108,7 @@ impl Replicator {
             && link.partner == Some(memory.report.id)
             && memory.has_forgotten(Era::of(&now), contact_ms)
             // The job may have announced that time after the first response.
-            && partner.recall().await?.is_some_and(|again| again.has_forgotten(Era::of(&now), contact_ms))
+            && partner.recall().await?.has_forgotten(Era::of(&now), contact_ms)
         {
             tracing::warn!(bucket = %bucket.name, "the standby has gone back to an older state; a pass repairs it");
             let pass = ReplicationChange::RequestPass { cause: PassCause::Gap, bytes_ppm: 0 };
@@ -122,7 +118,7 @@ impl Replicator {
             let partner = self.partner(bucket, &link.other).await?;
             Box::pin(self.halt_if_rolled_back(bucket, partner, &memory)).await?;
         }
-        Ok(HistoryCheck { has_gate: true, heard_ms })
+        Ok(HistoryCheck { heard_ms })
     }
 
     /// Like [`check_history`](Self::check_history), unless this process has just done that.
@@ -163,7 +159,7 @@ impl Replicator {
         check: HistoryCheck,
     ) -> Result<(), ReplicationError> {
         let (mut progress, asked_ms) = (self.progress_now(bucket).await?, self.now_ms());
-        if !check.has_gate || progress.worker.is_some() || progress.vouched_ms(link).is_none() {
+        if progress.worker.is_some() || progress.vouched_ms(link).is_none() {
             return Ok(());
         }
         let backlog = self.router().replication_backlog(bucket).await;
@@ -191,9 +187,7 @@ impl Replicator {
             return Err(ReplicationRefusal::EraOver(era).into());
         }
         tracing::error!(bucket = %bucket.name, evidence, "the standby is ahead of its primary; fencing both");
-        if partner.call_if_known(PartnerCall::Halt(era)).await?.is_none() {
-            partner.request_era(era.next(era.is_odd()).ok_or(ReplicationRefusal::NoEraLeft)?).await?;
-        }
+        partner.call(PartnerCall::Halt(era)).await?;
         if let Some(report) = partner.probe().await? {
             self.router().change_replication(bucket.id, ReplicationChange::Meet(report)).await?;
         }
@@ -213,7 +207,7 @@ impl Replicator {
             let is_lost = link.role.sends() && report.era > Era::of(&now) && report.era.is_odd() == link.odd;
             if is_lost && follows(self.site_id(bucket)?, &report) {
                 let partner = self.partner(&now, &link.other).await?.addressed_to(report.id);
-                partner.call_if_known(PartnerCall::Halt(report.era)).await?;
+                partner.call(PartnerCall::Halt(report.era)).await?;
             }
         }
         self.router().change_replication(bucket.id, ReplicationChange::Meet(report)).await?;

@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 
 use super::history::{StandbyMemory, follows};
 use crate::replication::partner::{Partner, done, unexpected_response};
-use crate::replication::protocol::{PartnerCall, PartnerResponse};
+use crate::replication::protocol::{PartnerCall, PartnerRefusal, PartnerResponse};
 use crate::replication::{ReplicationError, Replicator};
 
 /// How long a shard has to look for positions.
@@ -42,7 +42,7 @@ impl Replicator {
             return Ok(());
         }
 
-        let witnessed = Box::pin(partner.recall()).await?.and_then(|memory| memory.witnessed);
+        let witnessed = Box::pin(partner.recall()).await?.witnessed;
         match Box::pin(self.find_own_losses(witnessed.as_ref(), pairing.era, position.range, SHARD_TIMEOUT)).await {
             TimelineVerdict::Intact => {}
             TimelineVerdict::Lost(_) => Box::pin(self.halt_pair(bucket, partner, LOST_CHANGES)).await?,
@@ -84,7 +84,7 @@ impl Replicator {
         };
 
         let partner = self.partner(bucket, &link.other).await?;
-        let theirs = partner.recall().await?.and_then(|memory| memory.witnessed);
+        let theirs = partner.recall().await?.witnessed;
         let own = self.find_own_losses(theirs.as_ref(), ours.pairing.era, HashRange::ALL, SHARD_TIMEOUT).await;
         Ok([own, find_lost_at(&partner, ours.positions).await?])
     }
@@ -140,7 +140,7 @@ impl Replicator {
     ) -> Result<(), ReplicationError> {
         let own = self.site_id(bucket)?;
         let partner = self.partner(bucket, at).await?;
-        let Some(StandbyMemory { report, witnessed: Some(_), .. }) = partner.recall().await? else { return Ok(()) };
+        let StandbyMemory { report, witnessed: Some(_), .. } = partner.recall().await? else { return Ok(()) };
         if follows(own, &report) && report.era == Era::of(bucket) {
             done(partner.addressed_to(report.id).call(PartnerCall::ForgetPositions).await?)?;
         }
@@ -161,10 +161,14 @@ async fn find_lost_at(
         return Ok(TimelineVerdict::Intact);
     }
 
-    match partner.call_if_known(PartnerCall::FindLost(positions.clone())).await? {
-        Some(PartnerResponse::Verdict(verdict)) => Ok(verdict),
-        Some(_) => Err(unexpected_response()),
-        // Only older volumes let it run an older release again.
-        None => Ok(TimelineVerdict::Lost(positions)),
+    holdfast_wire::needed_for_protocol!(5);
+    match partner.call(PartnerCall::FindLost(positions.clone())).await {
+        Ok(PartnerResponse::Verdict(verdict)) => Ok(verdict),
+        Ok(_) => Err(unexpected_response()),
+        // Older volumes may let it run release 0.3.0 again. It then reports that it has witnessed nothing.
+        Err(ReplicationError::Partner(PartnerRefusal::Other(_))) if partner.recall().await?.witnessed.is_none() => {
+            Ok(TimelineVerdict::Lost(positions))
+        }
+        Err(error) => Err(error),
     }
 }

@@ -21,7 +21,7 @@ use holdfast_wire::replication::{ProgressSelection, ReplicaRefusal, ReplicationL
 use holdfast_wire::site::SiteMember;
 
 use self::staging::StagedUpload;
-use super::partner::{Partner, PartnerRefusal, done, is_unknown_call};
+use super::partner::{Partner, PartnerRefusal, done};
 use super::protocol::{
     PartnerCall, PartnerResponse, PlainDataKey, SentContent, SentVersion, StagedVersion, StepOrigin, StepRequest,
 };
@@ -70,9 +70,9 @@ impl Replicator {
             return Err(ReplicationRefusal::Role(link.role).into());
         }
         let partner = self.partner(bucket, &link.other).await?;
-        let is_gate_there = Box::pin(self.check_history_for_sender(bucket, link)).await?.has_gate;
+        Box::pin(self.check_history_for_sender(bucket, link)).await?;
         let mut sender =
-            KeySender { replicator: self, bucket, change, partner, is_gate_there, uploads: Vec::new(), sent: 0 };
+            KeySender { replicator: self, bucket, change, partner, is_gate_there: true, uploads: Vec::new(), sent: 0 };
         let (mut last, mut announced) = (StoreError::Replaced.into(), false);
         for _ in 0..VIEWS_MAX {
             match sender.send_view().await {
@@ -82,7 +82,6 @@ impl Replicator {
                     (sender.partner, announced) = (self.announce_again(bucket).await?, true);
                 }
                 Err(ReplicationError::Partner(PartnerRefusal::Unproven)) => sender.is_gate_there = false,
-                Err(error) if sender.is_gate_there && is_unknown_call(&error) => sender.is_gate_there = false,
                 Err(error) if needs_new_view(&error) => last = error,
                 Err(error) => return Err(error),
             }

@@ -17,7 +17,7 @@ use holdfast_wire::site::{SiteMember, UnpairedReason};
 use holdfast_wire::usage::{Quota, Usage};
 
 use super::{SiteCheckDepth, SiteCheckReport};
-use crate::replication::control::{SiteComparison, SiteMismatch};
+use crate::replication::control::SiteMismatch;
 use crate::replication::trial::{KeyScan, SampleOutcome};
 use crate::site::{SiteError, SiteOverview, SiteReplicator, SiteStatus};
 
@@ -110,12 +110,11 @@ impl SiteReplicator {
         let results = concurrently(comparisons).await;
         for (bucket, result) in notifying.iter().zip(results) {
             let warnings: Vec<String> = match result {
-                Ok(SiteComparison::Compared(mismatches)) => {
+                Ok(mismatches) => {
                     let only_here =
                         mismatches.iter().filter(|it| matches!(it, SiteMismatch::Setting { is_here: true, .. }));
                     only_here.map(ToString::to_string).collect()
                 }
-                Ok(SiteComparison::OlderRelease { .. }) => Vec::new(),
                 Err(error) => vec![format!("its notification rules were not compared: {error}")],
             };
             report.warnings.extend(warnings.iter().map(|warning| format!("bucket {}: {warning}", bucket.name)));

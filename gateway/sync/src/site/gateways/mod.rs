@@ -73,10 +73,8 @@ impl SiteReplicator {
 
     pub(super) async fn compare_gateways(&self, link: &SiteLink) -> Result<GatewayComparison, SiteError> {
         let partner = self.partner(&link.remote).await?;
-        let standby = match partner.call_if_known(SiteCall::Describe).await? {
-            Some(SiteAnswer::Described(standby)) => standby,
-            Some(_) => return Err(SiteError::unexpected_response()),
-            None => SiteGateways::unknown(),
+        let (_, SiteAnswer::Described(standby)) = partner.call(SiteCall::Describe).await? else {
+            return Err(SiteError::unexpected_response());
         };
         Ok(compare(&self.gateways().await, &standby))
     }

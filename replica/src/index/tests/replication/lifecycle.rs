@@ -6,7 +6,7 @@ use holdfast_wire::feed::ChangeKind;
 use holdfast_wire::format::LIFECYCLE_FORMAT;
 use holdfast_wire::id::VersionId;
 use holdfast_wire::lifecycle::{Expiration, Lifecycle, Noncurrent, Rule};
-use holdfast_wire::replication::{DatedRecords, DeliveryState, ListRecords, READER, RecordPage, SiteRole};
+use holdfast_wire::replication::{DatedRecords, DeliveryState, ListRecords, READER, SiteRole};
 use holdfast_wire::request::{Amend, Amendment, RenameObject, Write};
 
 use super::{BUCKET, Side};
@@ -165,7 +165,8 @@ fn a_standby_takes_the_time_at_which_a_version_became_noncurrent() {
     };
     send(&mut standby);
     assert_eq!(differing(standby.dated()), ["target", "uncovered"], "entries of format 3 apply as ever");
-    assert_eq!(differing(RecordPage::from(standby.dated()).into()), [""; 0], "an older release reports no times");
+    let undated = DatedRecords { noncurrent_ms: Default::default(), ..standby.dated() };
+    assert_eq!(differing(undated), [""; 0], "an older release reports no times");
     standby.apply(RAISE);
     send(&mut standby);
     assert_eq!(standby.dated(), primary.dated());

@@ -18,7 +18,7 @@ use holdfast_wire::identity::IdentityUpdate;
 use holdfast_wire::placement::{GroupPlacement, HashRange, Placement, ShardMap};
 use holdfast_wire::remote;
 use holdfast_wire::remote::{Remote, RemoteBucket, Remotes};
-use holdfast_wire::replication::{READER, RecordPage, ReplicationChange, ReplicationLink, SiteId, SiteRole};
+use holdfast_wire::replication::{DatedRecords, READER, ReplicationChange, ReplicationLink, SiteId, SiteRole};
 use holdfast_wire::request::{Read, ReadRequest, Request, Response, RootRequest, TrailingField};
 use holdfast_wire::seam::OsRandom;
 use holdfast_wire::service::{Body, Service, ServiceResponse};
@@ -98,7 +98,7 @@ impl ClusterState {
             Request::Read(ReadRequest { group, read: Read::Records(_), .. }) => {
                 let has_write = group == LATE_SHARD && self.shard == ShardState::WriteUnsent;
                 let records = if has_write { vec![record("late", 7)] } else { Vec::new() };
-                Response::Records(RecordPage { records, more: false }.into())
+                Response::Records(DatedRecords { records, ..DatedRecords::default() })
             }
             other => panic!("unexpected request: {other:?}"),
         })
