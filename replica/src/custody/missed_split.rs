@@ -96,7 +96,7 @@ fn append_obstacle(
     Ok(None)
 }
 
-/// The shards that `parent` plans to split off, or that the unapplied ones of `entries` split off.
+/// The shards that `parent` plans to split off, or that its log or the unapplied ones of `entries` split off.
 fn upcoming_children(parent: &RaftGroup, entries: &[RaftLogEntry]) -> impl Iterator<Item = GroupId> {
     let applied = parent.applied();
     let unapplied = entries.iter().filter(move |entry| entry.log_id.index > applied);
@@ -104,7 +104,8 @@ fn upcoming_children(parent: &RaftGroup, entries: &[RaftLogEntry]) -> impl Itera
         EntryPayload::Normal(Proposal(bytes)) => Envelope::split_child(bytes),
         _ => None,
     });
-    parent.index().planned().map(|split| split.child).into_iter().chain(split_off)
+    let planned = parent.index().planned().map(|split| split.child);
+    planned.into_iter().chain(parent.stored_splits.iter().copied()).chain(split_off)
 }
 
 /// The shards of this node whose rows it has only in `parent`, according to the map.

@@ -73,6 +73,11 @@ impl RaftGroup {
         Ok(response)
     }
 
+    /// Keeps a request from committing anything. Reads still learn how far this log is behind.
+    pub(crate) fn withhold_commit(&self, request: &mut AppendEntriesRequest<Types>) {
+        self.commits.leader_committed(request.leader_commit.take().map_or(0, |committed| committed.index));
+    }
+
     /// Records that openraft has acknowledged the log of `leader` up to `last`.
     pub(crate) fn note_synced(&self, leader: Ballot, last: Option<Position>) {
         let mut synced = self.synced.lock();

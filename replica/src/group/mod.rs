@@ -98,6 +98,8 @@ pub struct RaftGroup {
     pub(crate) arrivals: AppendArrivals,
     /// Appends share it, and the claim of a shard that was split off excludes them.
     pub(crate) append_gate: tokio::sync::RwLock<()>,
+    /// The shards whose splits were in the log at the start, and not known to be committed.
+    pub(crate) stored_splits: Vec<GroupId>,
     open_votes: OpenVotes,
     /// The leadership in which this process has last proposed a resumption, and the time of that proposal.
     resumed: tokio::sync::Mutex<Option<(crate::raft::types::LeaderId, u64)>>,

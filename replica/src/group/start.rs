@@ -21,7 +21,8 @@ use super::{FormerGroup, Guards, RaftGroup, ReadRounds, Timings, raft_config};
 use crate::file::Lane;
 use crate::format::Format;
 use crate::index::Index;
-use crate::log::Log;
+use crate::index::command::Envelope;
+use crate::log::{GroupLog, Log};
 use crate::peers::Peers;
 use crate::raft::arrivals::AppendArrivals;
 use crate::raft::commit_tracker::CommitTracker;
@@ -130,7 +131,7 @@ impl RaftGroup {
             commits: commits.clone(),
             shown,
         };
-        let store = LogStore::new(group_log.clone(), commits.clone(), format.clone(), log_reads);
+        let store = LogStore::new(group_log.clone(), commits.clone(), format.clone(), log_reads.clone());
         if let Some(past) = &past
             && group_log.ballot().is_none_or(|own| (own.term, own.node) < (past.ballot.term, past.ballot.node))
         {
@@ -146,6 +147,8 @@ impl RaftGroup {
         let raft = Raft::new(own.0, config, network, store, machine)
             .await
             .map_err(|error| format!("failed to start group {id}: {error}"))?;
+        let unapplied = stored_splits(&group_log, &index, &log_reads).await;
+        let stored_splits = unapplied.map_err(|error| format!("failed to read the log of group {id}: {error}"))?;
         let timers = Arc::new(RaftTimers::new(raft.clone(), log.clone(), group_log.clone(), timings));
         timers.allow_campaigns(past.is_none());
         let read_index = ReadIndex::new(
@@ -177,6 +180,7 @@ impl RaftGroup {
             synced,
             arrivals: AppendArrivals::default(),
             append_gate: tokio::sync::RwLock::default(),
+            stored_splits,
             open_votes: OpenVotes::default(),
             resumed: tokio::sync::Mutex::default(),
             format,
@@ -187,4 +191,16 @@ impl RaftGroup {
             stopping: AtomicBool::new(false),
         }))
     }
+}
+
+/// The shards that the unapplied entries of `log` split off.
+async fn stored_splits(log: &GroupLog, index: &Index, reads: &Lane) -> std::io::Result<Vec<GroupId>> {
+    let [from, to] = [index.applied().position, log.state().last].map(|at| at.map_or(0, |at| at.index + 1));
+    if from >= to {
+        return Ok(Vec::new());
+    }
+
+    let log = log.clone();
+    let entries = reads.run(move || log.read(from, to, None)).await?;
+    Ok(entries.iter().filter_map(|entry| Envelope::split_child(&entry.payload)).collect())
 }

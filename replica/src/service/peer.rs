@@ -248,7 +248,7 @@ async fn append(handler: Arc<Handler>, head: Bytes, payload: Body) -> PeerRespon
         Ok(admitted) => Some(admitted),
         // Such a heartbeat keeps the leader in office, but it must not commit a split that the log has already.
         Err(_) if request.prev_log_id.is_none() && request.entries.is_empty() => {
-            request.leader_commit = None;
+            group.withhold_commit(&mut request);
             None
         }
         Err(error) => return Err(error),

@@ -219,6 +219,22 @@ async fn with_an_outdated_map_it_refuses_the_commit_of_such_a_split() {
     assert!(response.unwrap_err().to_string().contains("is waiting for shard 3"));
 }
 
+#[tokio::test(start_paused = true)]
+async fn after_a_restart_it_refuses_the_commit_of_such_a_split_whose_plan_is_unapplied() {
+    let (mut cluster, _) = split_without_node_2(NodeConfig::default()).await;
+    let (entries, known) = (missed_entries(&cluster), cluster.host(2).hosted.log.group(PARENT).state().last.unwrap());
+    append(&cluster, &entries, known).await.unwrap();
+    claim_child(&cluster);
+    cluster.kill(2);
+    cluster.start_node(2).await;
+    sleep(Duration::from_secs(5)).await;
+
+    let split = entries.last().unwrap().position;
+    let response = append(&cluster, &[], split).await;
+    assert!(cluster.host(2).group(PARENT).unwrap().applied() < split.index);
+    assert!(response.unwrap_err().to_string().contains("is waiting for shard 3"));
+}
+
 /// A leader that has had no response from the node names no previous entry.
 #[tokio::test(start_paused = true)]
 async fn the_first_heartbeat_of_a_leader_does_not_commit_such_a_split() {
