@@ -322,7 +322,7 @@ impl FakeNode {
                 let buckets = cluster.buckets.values().cloned().map(Arc::new);
                 Response::BucketPage(query.page(buckets, |bucket| (detail.of(bucket), 0)))
             }
-            Request::Root(root) | Request::AnonymousRoot(root) => {
+            Request::Root(root) => {
                 not_leader(&cluster, GroupId::ROOT)?;
                 match root {
                     RootRequest::CreateBucket { name, .. } => {

@@ -96,7 +96,11 @@ async fn restore_all(
         if after.is_some() {
             Stderr.line("warning: without --started, keys that the interrupted step has restored are replaced again");
         }
-        started = start_time(api, bucket).await?;
+        started = match start_time(api, bucket).await {
+            // The time needs every shard, but named keys need only their own.
+            Err(_) if request.prefix.is_none() => None,
+            time => time?,
+        };
         if let Some(time) = &started
             && request.prefix.is_some()
             && !api.output.is_json()

@@ -41,7 +41,7 @@ impl RecordedRequests {
                 self.shard_writes += 1;
                 self.last_actor.clone_from(&write.actor.0);
             }
-            Request::Root(request) | Request::AnonymousRoot(request) => match request {
+            Request::Root(request) => match request {
                 RootRequest::ConfirmBucket { .. } => self.confirmations += 1,
                 RootRequest::Bucket { .. }
                 | RootRequest::KnownBucket { .. }

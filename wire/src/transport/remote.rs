@@ -54,7 +54,7 @@ impl Service for RemoteReplica {
                 Request::ListShards(list) => Duration::from_millis(list.deadline_ms.into()) + SLACK,
                 // Bounded by the progress of the body, which both sides watch.
                 Request::UploadBlob { .. } => Duration::from_secs(24 * 3600),
-                Request::Root(root) | Request::AnonymousRoot(root) if reaches_all_shards(root) => ALL_SHARDS_TIMEOUT,
+                Request::Root(root) if reaches_all_shards(root) => ALL_SHARDS_TIMEOUT,
                 Request::Feed(feed) => feed.wait() + CALL_TIMEOUT,
                 Request::DropBlob { .. }
                 | Request::KeepBlobs { .. }
@@ -111,7 +111,7 @@ impl Service for RemoteReplica {
 /// because finalizing locks older peers out.
 fn first_version(request: &Request) -> u8 {
     match request {
-        Request::Root(RootRequest::Expiry) | Request::AnonymousRoot(RootRequest::Expiry) => 6,
+        Request::Root(RootRequest::Expiry) => 6,
         Request::Read(ReadRequest {
             read: Read::History(HistoryQuery::Times(_) | HistoryQuery::Source { .. } | HistoryQuery::Unreadable { .. }),
             ..

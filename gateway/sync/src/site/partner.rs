@@ -122,7 +122,9 @@ fn of_remote(error: RemoteRequestError) -> SiteError {
         RemoteRequestError::Rejected(rejection) => match rejection.code().as_str() {
             "AccessDenied" => SiteError::NotAccepted,
             "MethodNotAllowed" | "NotImplemented" => SiteError::Unsupported,
-            UNREADABLE => SiteError::Unreadable(error.remote_message().unwrap_or_default()),
+            UNREADABLE => {
+                SiteError::Unreadable(error.remote_message().unwrap_or_default().trim_end_matches('.').to_owned())
+            }
             _ => error.into(),
         },
         RemoteRequestError::Failed(RemoteError::Credentials(code))
