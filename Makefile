@@ -89,7 +89,7 @@ program:
 	.ci/cargo build --package holdfast --bin holdfast
 
 dev: program
-	@echo 'This is an unoptimized development build. For an optimized one, which takes much longer to build, run: cargo install --locked --path . && holdfast dev'
+	@echo 'This is an unoptimized development build. For an optimized one, which takes much longer to build, run: cargo install --locked --features jemalloc --path . && holdfast dev'
 	exec "$$CARGO_TARGET_DIR/debug/holdfast" dev $(ARGS)
 
 STARTED := $(shell date +%s)
