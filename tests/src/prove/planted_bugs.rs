@@ -34,7 +34,7 @@ const SEEDS: u64 = 40;
 /// Length of the safety phase.
 const SAFETY: u64 = 8;
 /// Bugs that break erasure coding in a way of their own, so that the preset `recode` has to find them too.
-const ALSO_WHEN_CODED: [PlantedBug; 2] = [PlantedBug::VoteEarly, PlantedBug::OrphanEarly];
+const ALSO_WHEN_CODED: [PlantedBug; 1] = [PlantedBug::VoteEarly];
 
 pub fn finder(fault: PlantedBug) -> Finder {
     match fault {

@@ -73,8 +73,8 @@ impl JobContext {
         self.note(format!("{} recovers", name(at)));
     }
 
-    /// Splits the shard while a voter is down. The voter then gets the parent's snapshot long before the child's, so
-    /// that its fragments of the child's blobs are only in the parent's directory.
+    /// Splits the shard while a voter is down. The parent's snapshot then reaches the voter long before the child's,
+    /// while its fragments of the child's blobs are only in the parent's directory.
     pub(super) async fn split_without_a_voter(&self) {
         self.hold_off_faults().await;
         let stopped = self.at_first_tick(|site| {
