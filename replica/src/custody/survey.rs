@@ -98,7 +98,9 @@ async fn verdict(custody: &Custody, group: &RaftGroup, blob: BlobId) -> Option<R
     let mut dispensable: BTreeSet<NodeId> = custody.repair.dispensable(query);
     dispensable.retain(|node| !responded.contains(node) && !membership.nodes.contains(node));
     let is_accounted_for = |node: NodeId| responded.contains(&node) || dispensable.contains(&node);
-    let is_lost = !is_any_withheld && layout.nodes.iter().all(|node| is_accounted_for(node.id));
+    // A removed node stays a member until the voters have changed.
+    let mut expected = layout.nodes.iter().map(|node| node.id).chain(membership.nodes.iter().copied());
+    let is_lost = !is_any_withheld && expected.all(is_accounted_for);
     if is_lost && began < custody.started + ANNOUNCED_WITHIN {
         return None;
     }

@@ -6,6 +6,8 @@ use super::custody::{SHARD, body};
 use super::volumes::Volume;
 use super::*;
 use crate::blob::BlobWriter;
+use crate::custody::survey;
+use crate::custody::wanted::RepairOutcome;
 
 fn id(cluster: &Cluster, at: usize) -> NodeId {
     cluster.nodes[at].as_ref().expect("it runs").inner.host().expect("it knows who it is").id()
@@ -103,6 +105,33 @@ async fn a_removed_voter_that_restarts_without_a_member_in_its_peers_finds_the_c
     cluster.wait_ready().await;
     drop(writer);
     until_removed(&cluster, 1).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_blob_is_not_called_lost_while_a_removed_voter_is_down() {
+    let mut cluster = Cluster::start(3, NodeConfig::default()).await;
+    let bucket = cluster.create_bucket("photos").await.id;
+    let mut keys = (0..).map(|number| format!("d{number}/k"));
+    let mut next_key = || keys.find(|key| cluster.shard_of(bucket, &key.parse().unwrap()) == SHARD).unwrap();
+    let blocking = cluster.put_blob(bucket, &next_key(), body()).await;
+    let last_copy = cluster.put_blob(bucket, &next_key(), body()).await;
+    sleep(Duration::from_secs(10)).await;
+
+    // The voters cannot change while a remaining one is kept from storing a blob.
+    let _writer = cluster.host(0).blobs().create_copy(SHARD, blocking, 0).unwrap();
+    cluster.host(0).blobs().remove(SHARD, blocking).await.unwrap();
+    cluster.host(0).handler.custody.repair.rescan(SHARD);
+    let request = RootRequest::RemoveNode { request: RequestId(1), node: id(&cluster, 2) };
+    assert_eq!(cluster.ask(Request::Root(request)).await, Response::Done);
+    cluster.kill(2);
+    sleep(Duration::from_secs(10)).await;
+    for at in [0, 1] {
+        cluster.host(at).blobs().remove(SHARD, last_copy).await.unwrap();
+    }
+
+    let (group, custody) = (cluster.group(1).unwrap(), &cluster.host(1).handler.custody);
+    assert_eq!((custody.member.layout().nodes.len(), group.status().voters.len()), (2, 3));
+    assert_eq!(survey::judge(custody, &group, last_copy).await, RepairOutcome::Unreachable);
 }
 
 #[tokio::test(start_paused = true)]
