@@ -10,6 +10,7 @@ pub mod exhaustion;
 mod extent;
 mod lane;
 mod lock;
+mod mutex;
 mod real;
 mod reserve;
 mod simulated;
@@ -23,6 +24,7 @@ use std::sync::Arc;
 
 pub use lane::{Lane, LaneJob, blocking, has_handed_over, has_worker_threads};
 pub use lock::FileLock;
+pub use mutex::DiskMutex;
 pub use real::{RealFiles, await_writeback};
 pub use simulated::{DiskHang, DiskSpeed, IoFault, PowerCut, SECTOR, SimulatedFiles, after_io};
 pub use slow::{Delay, SlowFiles};

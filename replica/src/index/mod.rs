@@ -105,6 +105,7 @@ use self::requests::Requests;
 use self::resident::Resident;
 use self::rows::{GroupRows, StoredBuckets};
 use self::split::SplitBuilder;
+use crate::file::DiskMutex;
 use crate::position::Position;
 
 /// A fatal index error. The node must stop, so that its state is rebuilt from the log and its peers, never guessed.
@@ -161,13 +162,13 @@ struct IndexInner {
     group: GroupId,
     state: RwLock<IndexState>,
     /// Held while an entry is applied or a snapshot is activated, so that there is only one writer.
-    writer: Mutex<IndexWriter>,
+    writer: DiskMutex<IndexWriter>,
     /// Locked after `state`, and for writing only briefly, because the leader reads it for each write of a client.
     requests: RwLock<Requests>,
     generations: AtomicU32,
     leftovers: Leftovers,
     /// The preparation of a split, if one is in progress. Always locked after `writer`.
-    halving: Mutex<Option<SplitBuilder>>,
+    halving: DiskMutex<Option<SplitBuilder>>,
     newborn: Mutex<Option<Index>>,
     /// The child of the latest preparation, unless it is claimed. It stays after the split.
     unclaimed_child: Mutex<Option<GroupId>>,
@@ -233,10 +234,10 @@ impl Index {
             group,
             generations: AtomicU32::new(state.generation),
             state: RwLock::new(state),
-            writer: Mutex::new(IndexWriter { touched: None }),
+            writer: DiskMutex::new(IndexWriter { touched: None }),
             requests: RwLock::new(requests),
             leftovers,
-            halving: Mutex::default(),
+            halving: DiskMutex::default(),
             newborn: Mutex::default(),
             unclaimed_child: Mutex::default(),
             checkpoints: Mutex::default(),

@@ -56,7 +56,8 @@ impl<E: EngineView + ?Sized> EngineView for WatchedEngine<E> {
 
 impl Engine for WatchedEngine<dyn Engine> {
     fn write(&self, batch: Vec<Mutation>, durability: Durability) -> Result<(), EngineError> {
-        self.watchdog.workers.run(|| self.inner.write(batch, durability))
+        let write = || self.inner.write(batch, durability);
+        if durability == Durability::Synced { blocking(write) } else { self.watchdog.workers.run(write) }
     }
 
     fn snapshot(&self) -> Arc<dyn EngineView> {
