@@ -55,18 +55,21 @@ impl StatusHistory {
         self.growth = balance.growth.0;
     }
 
-    /// Counts each group's copies: the voters that serve it and are missing only recent or lost blobs.
+    /// Counts each group's copies: the voters that serve it, have its index and are missing only recent or lost blobs.
     fn count_copies(&mut self, status: &mut ClusterStatus, now_ms: u64) {
         let (mut lacking, mut counts) = (BTreeMap::new(), Vec::new());
         for group in &status.groups {
-            let mut copies = status.living(group);
+            let has_index = |member: &&MemberView| {
+                member.applied > 0 && group.voters.contains(&member.node) && status.serves(group, member.node)
+            };
+            let mut copies = group.members.iter().filter(has_index).count();
             for member in group.members.iter().filter(|member| member.obtainable_blobs() > 0) {
                 let key = (group.id, member.node);
                 let earlier = self.lacking.get(&key).copied().filter(|(index, _)| member.obtainable_to < *index);
                 let (index, since_ms) = earlier.unwrap_or((member.applied, now_ms));
                 lacking.insert(key, (index, since_ms));
                 let old = is_overdue(member, since_ms, now_ms);
-                copies -= usize::from(old && group.voters.contains(&member.node) && status.serves(group, member.node));
+                copies -= usize::from(old && has_index(&member));
             }
             counts.push(copies);
         }

@@ -346,6 +346,9 @@ fn a_voter_that_is_missing_old_blobs_does_not_count_as_a_copy() {
     assert_eq!(copies(&view, 7000), 3);
     set(&mut view, (170, 0));
     assert_eq!(copies(&view, 7001), 2, "it lacks blobs of its snapshot");
+    set(&mut view, (0, 0));
+    view.heartbeats[2].0.groups[1].missing_blobs = 0;
+    assert_eq!(copies(&view, 7002), 2, "it has yet to receive a snapshot");
 }
 
 #[test]
