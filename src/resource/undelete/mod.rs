@@ -234,7 +234,7 @@ fn after_all_versions(key: String) -> (String, Seq) {
 
 pub async fn start(admin: &Admin, name: &str) -> Result<RestoreStart, AdminError> {
     let bucket = admin.bucket(name).await?;
-    let now_ms = BucketTimes::read(admin, &bucket).await?.now_ms;
+    let now_ms = BucketTimes::read(admin, &bucket).await?.certain_ms()?;
     sleep(2 * START_MARGIN).await;
     Ok(RestoreStart { started: timestamp::format_exact(now_ms + START_MARGIN.as_millis() as u64) })
 }
@@ -260,18 +260,15 @@ pub async fn undelete(
         return Err(invalid("after", after, "a key, together with a prefix"));
     }
 
-    // Without rules, the time decides nothing, and named keys do not depend on other shards.
-    let needs_time = bucket.configuration.lifecycle.is_some();
-    let now_ms =
-        if needs_time { BucketTimes::read(admin, &bucket).await?.now_ms } else { admin.seams.clock.unix_millis() };
-    if let Some(age) = span.started.as_ref().filter(|text| timestamp::parse_duration(text).is_some()) {
-        return Err(invalid("started", age, "the time that the interrupted restore has printed"));
-    }
-    let started_ms = span.started.as_ref().map(|text| timestamp::parse_past(text, now_ms)).transpose();
+    let needs_time = bucket.configuration.lifecycle.is_some() || span.started.is_some();
+    let times = if needs_time { Some(BucketTimes::read(admin, &bucket).await) } else { None };
+    // Named keys do not depend on other shards, and an estimate of the time suffices for the rules.
+    let times = times.filter(|times| times.is_ok() || spec.prefix.is_some() || span.started.is_some()).transpose()?;
+    let now_ms = times.map_or_else(|| admin.seams.clock.unix_millis(), |times| times.now_ms);
     let restorer = Restorer {
         check: RestoreCheck::new(admin, &bucket, now_ms)?,
         replace: spec.replace,
-        started_ms: started_ms.map_err(AdminError::invalid)?,
+        started_ms: span.started.as_deref().map(|text| parse_start(text, now_ms)).transpose()?,
         repeats_pending: span.repeats_pending,
         wait_until: Instant::now() + READ_WAIT,
     };
@@ -279,8 +276,7 @@ pub async fn undelete(
     let mut results = Vec::new();
     if span.after.is_none() {
         let choice = version.map_or(Choice::Newest, Choice::Retained);
-        let named = spec.keys.iter().map(|key| (key.clone(), choice)).collect();
-        results = restorer.restore_all(named).await?;
+        results = restorer.restore_named(&spec.keys, choice).await?;
         explain_missing(admin, &bucket, &mut results).await;
     }
     if let Some(prefix) = &spec.prefix {
@@ -314,6 +310,15 @@ pub async fn undelete(
         }));
     }
     Ok(results)
+}
+
+/// Refuses an age, and a time in the future, since neither shows which keys the interrupted restore has written.
+fn parse_start(text: &str, now_ms: u64) -> Result<u64, AdminError> {
+    let started_ms = timestamp::parse_past(text, now_ms).map_err(AdminError::invalid)?;
+    if timestamp::parse_duration(text).is_some() || started_ms > now_ms {
+        return Err(invalid("started", text, "the past time that the interrupted restore has printed"));
+    }
+    Ok(started_ms)
 }
 
 fn purged_result(PurgedView { key, outcome, .. }: PurgedView) -> Undeleted {

@@ -52,16 +52,41 @@ pub struct Restorer<'a> {
 
 /// The text of a result: `Ok` if the key is back.
 type Outcome = Result<String, String>;
+/// `None` if a key behind a delete marker has no object.
+type Attempt = Result<Option<Undeleted>, AdminError>;
 
 impl Restorer<'_> {
     pub async fn restore_all(&self, wanted: Vec<(String, Choice)>) -> Result<Vec<Undeleted>, AdminError> {
-        let work = wanted.into_iter().map(|(key, choice)| self.result_of(key, choice));
-        let results: Vec<_> = stream::iter(work).buffered(CONCURRENCY).collect().await;
-        results.into_iter().filter_map(Result::transpose).collect()
+        self.attempt_all(wanted).await?.into_iter().filter_map(Result::transpose).collect()
     }
 
-    async fn result_of(&self, name: String, choice: Choice) -> Result<Option<Undeleted>, AdminError> {
-        let key: ObjectKey = name.clone().try_into().map_err(|_| invalid("key", &name, "1 to 1024 bytes"))?;
+    /// An error is the result of its key, so that it hides no restored key. Fails only if every key has an error.
+    pub async fn restore_named(&self, keys: &[String], choice: Choice) -> Result<Vec<Undeleted>, AdminError> {
+        let attempts = self.attempt_all(keys.iter().map(|key| (key.clone(), choice)).collect()).await?;
+        if attempts.iter().all(Result::is_err) {
+            return attempts.into_iter().filter_map(Result::transpose).collect();
+        }
+
+        let results = attempts.into_iter().zip(keys).filter_map(|(attempt, key)| {
+            attempt.unwrap_or_else(|error| {
+                let outcome = format!("it is unknown whether it was restored: {error}");
+                Some(Undeleted { key: key.clone(), outcome, ..Default::default() })
+            })
+        });
+        Ok(results.collect())
+    }
+
+    /// Attempts nothing if a key is invalid.
+    async fn attempt_all(&self, wanted: Vec<(String, Choice)>) -> Result<Vec<Attempt>, AdminError> {
+        let mut work = Vec::new();
+        for (name, choice) in wanted {
+            let key = name.clone().try_into().map_err(|_| invalid("key", &name, "1 to 1024 bytes"))?;
+            work.push(self.result_of(name, key, choice));
+        }
+        Ok(stream::iter(work).buffered(CONCURRENCY).collect().await)
+    }
+
+    async fn result_of(&self, name: String, key: ObjectKey, choice: Choice) -> Attempt {
         let seq = if let Choice::Retained(seq) = choice { Some(seq) } else { None };
         let RestoreCheck { admin, bucket, .. } = self.check;
 

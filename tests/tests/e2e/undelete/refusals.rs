@@ -252,10 +252,33 @@ async fn a_continued_restore_replaces_no_key_twice() -> Test {
     // The longer prefix stands for an attempt that got only this far.
     let printed = site.run("undelete bkt --prefix p/a --replace").await?;
     let started = printed.split_whitespace().find(|word| word.starts_with("--started=")).unwrap_or_default();
+    fails(&site, "undelete bkt --prefix p/ --replace --started=2999-01-01T00:00:00Z", "the past time").await?;
     site.run(&format!("undelete bkt --prefix p/ --replace {started}")).await?;
 
     reads(&mut s3, get(BUCKET, "p/a"), "good").await?;
     reads(&mut s3, get(BUCKET, "p/b"), "good").await
+}
+
+#[tokio::test]
+async fn named_keys_are_restored_and_reported_while_another_shard_is_down() -> Test {
+    let mut site = Site::start("site", Options { nodes: 3, ..single(3, &[("HOLDFAST_REPLICAS", "1")]) }).await?;
+    let mut s3 = site.client();
+    site.run("bucket create bkt --placement key").await?;
+    let rules = "<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter/><Expiration><Days>9</Days></Expiration>\
+                 </Rule></LifecycleConfiguration>";
+    done(&mut s3, document(Method::PUT, BUCKET, "lifecycle", rules.to_owned())).await?;
+    let keys: Vec<String> = (0..16).map(|number| format!("k{number}")).collect();
+    for (key, text) in keys.iter().flat_map(|key| [(key, "good"), (key, "bad")]) {
+        done(&mut s3, put(BUCKET, key, text)).await?;
+    }
+
+    site.cluster.node(2).kill();
+    let printed = fails(&site, &format!("undelete bkt --replace {}", keys.join(" ")), "of 16 objects were not").await?;
+    must(printed.contains("it is unknown whether it was restored"), &printed)?;
+    for row in printed.lines().filter(|row| row.contains(" true ")) {
+        reads(&mut s3, get(BUCKET, row.split_whitespace().next().unwrap_or_default()), "good").await?;
+    }
+    must(printed.contains(" true "), printed)
 }
 
 #[tokio::test]
