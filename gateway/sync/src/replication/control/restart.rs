@@ -31,7 +31,11 @@ impl Replicator {
                 match super::contact(self.meet(bucket, report)).await {
                     // The bucket has another role by now, which its shards enforce.
                     Ok(()) | Err(ControlError::Refused(_)) => Ok(()),
-                    Err(error) => Err(error),
+                    // The write is not at fault, so its client may repeat it.
+                    Err(error) => {
+                        tracing::warn!(bucket = %bucket.name, %error, "failed to fence a superseded primary");
+                        Err(ControlError::Interrupted)
+                    }
                 }
             }
             _ => Ok(()),

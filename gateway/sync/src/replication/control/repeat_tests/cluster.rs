@@ -18,7 +18,9 @@ use holdfast_wire::identity::IdentityUpdate;
 use holdfast_wire::placement::{GroupPlacement, HashRange, Placement, ShardMap};
 use holdfast_wire::remote;
 use holdfast_wire::remote::{Remote, RemoteBucket, Remotes};
-use holdfast_wire::replication::{DatedRecords, READER, ReplicationChange, ReplicationLink, SiteId, SiteRole};
+use holdfast_wire::replication::{
+    DatedRecords, READER, ReplicationChange, ReplicationLink, ReplicationProgress, SiteId, SiteRole,
+};
 use holdfast_wire::request::{Read, ReadRequest, Request, Response, RootRequest, TrailingField};
 use holdfast_wire::seam::OsRandom;
 use holdfast_wire::service::{Body, Service, ServiceResponse};
@@ -126,6 +128,7 @@ impl ClusterState {
                 match change {
                     ReplicationChange::EndDemote { until_ms } => self.end(Ending::End, until_ms)?,
                     ReplicationChange::CancelDemote { until_ms } => self.end(Ending::Cancel, until_ms)?,
+                    ReplicationChange::Meet(_) => self.confirm()?,
                     other => panic!("unexpected transition: {other:?}"),
                 }
                 bucket
@@ -143,7 +146,7 @@ impl ClusterState {
             RootRequest::BucketPage(query, detail) => {
                 Response::BucketPage(query.page([Arc::new(self.bucket())], |bucket| (detail.of(bucket), 0)))
             }
-            RootRequest::Replications(_) => Response::Replications(Vec::new()),
+            RootRequest::Replications(_) => Response::Replications(vec![ReplicationProgress::new(&self.bucket(), 0)]),
             RootRequest::Remotes { .. } => Response::Remotes(Some(Box::new(remotes()))),
             other => panic!("unexpected request: {other:?}"),
         })
@@ -169,7 +172,7 @@ impl ClusterState {
         Ok(())
     }
 
-    fn bucket(&self) -> Bucket {
+    pub fn bucket(&self) -> Bucket {
         let mut bucket = Bucket {
             id: LOCAL.bucket,
             name: name(),

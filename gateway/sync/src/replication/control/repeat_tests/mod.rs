@@ -140,6 +140,14 @@ async fn a_repeated_demotion_is_cancelled_if_the_standby_is_down() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_client_may_repeat_its_write_if_a_superseded_primary_is_not_fenced_in_time() {
+    let site = Site::start(Subject::Bucket, SiteRole::Primary, SiteRole::Primary, ShardState::Unavailable).await;
+    let bucket = site.cluster.lock().bucket();
+    let error = site.replicator.fence_if_superseded(&bucket, Duration::ZERO).await.unwrap_err();
+    assert_eq!(s3s::S3Error::from(error).status_code(), Some(http::StatusCode::SERVICE_UNAVAILABLE));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_demotion_is_cancelled_at_its_deadline() {
     for subject in SUBJECTS {
         let site = Site::start(subject, SiteRole::Demoting, SiteRole::Standby, ShardState::WriteStuck).await;
