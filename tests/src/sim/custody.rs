@@ -58,7 +58,8 @@ pub struct Custody {
     pub(super) uploads: UploadedBlobs,
     pub(super) history: CodingHistory,
     acked_by_all: BTreeSet<BlobId>,
-    pub(super) ever_referenced: BTreeSet<(GroupId, BlobId)>,
+    /// The files that each machine had of a new shard's blobs at its split. A fetch may add one later, as an orphan.
+    pub(super) links: BTreeSet<(usize, GroupId, BlobId)>,
 }
 
 impl Custody {
@@ -95,13 +96,16 @@ impl Custody {
             if moved {
                 cluster.journal.note(format!("group {group} has the voters {:?} at entry {applied}", shard.voters));
             }
+            for at in (0..cluster.machines.len()).filter(|_| before.applied == 0) {
+                let files = cluster.blob_files(at).into_iter().filter(|(_, blob)| shard.blobs.contains_key(blob));
+                self.links.extend(files.map(|(directory, blob)| (at, directory, blob)));
+            }
             let when = match before.applied {
                 0 => "when the shard began",
                 _ if moved => "when the voters changed",
                 _ => "when it was committed",
             };
             for blob in shard.blobs.keys().filter(|blob| moved || !before.blobs.contains_key(blob)) {
-                self.ever_referenced.insert((group, *blob));
                 self.check_blob(cluster, group, *blob, when)?;
             }
         }

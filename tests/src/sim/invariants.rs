@@ -32,8 +32,8 @@ pub struct InvariantChecker {
     pub committed: BTreeMap<GroupId, u64>,
     /// The highest index of each group that was applied, and the machine that applied it first.
     pub furthest: BTreeMap<GroupId, (u64, usize)>,
-    /// Groups that have left a running machine since this list was last cleared.
-    pub left: Vec<(GroupId, usize)>,
+    /// Groups that have left a running machine, and have not returned. Their logs may still be on its disk.
+    pub left: BTreeSet<(GroupId, usize)>,
 }
 
 impl InvariantChecker {
@@ -67,6 +67,7 @@ impl InvariantChecker {
                 let GroupStatus { group, term, committed, applied, last_log, .. } = status;
                 let who = format!("group {group} on {}", name(at));
                 self.election(&status, &who)?;
+                self.left.remove(&(group, at));
 
                 let now = Seen { term, committed, applied, life: machine.lives };
                 let before = self.members.insert((group, at), now).unwrap_or_default();

@@ -69,7 +69,7 @@ impl Simulation {
         self.cluster.enabled_machines().find_map(|at| {
             let (group, blob) = self.cluster.blob_files(at).into_iter().find(|(group, blob)| {
                 let mut owners = self.custody.groups.iter().filter(|(_, shard)| shard.blobs.contains_key(blob));
-                let is_link = self.custody.ever_referenced.contains(&(*group, *blob)) && owners.clone().count() > 0;
+                let is_link = self.custody.links.contains(&(at, *group, *blob)) && owners.clone().count() > 0;
                 (has_expired || is_link) && owners.all(|(owner, _)| owner != group)
             })?;
             Some(format!("{} keeps blob {blob} under group {group}", name(at)))

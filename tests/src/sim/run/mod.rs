@@ -201,7 +201,7 @@ impl Simulation {
         let Checkers { watch, homes, acknowledgements, durable, status, pending, look_ms } = &mut self.checkers;
         watch.check(&self.cluster)?;
         status.check(&self.cluster, &self.custody)?;
-        watch.left.drain(..).for_each(|member| durable.forget_member(member));
+        watch.left.iter().for_each(|member| durable.forget_member(*member));
         self.custody.check(&self.cluster, &watch.furthest, self.archive.take_acked_by_all())?;
         pending.check(&self.cluster, &self.custody, spacing)?;
         if let Some(acknowledgements) = acknowledgements {
