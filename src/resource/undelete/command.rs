@@ -138,7 +138,11 @@ async fn restore_all(
         results.iter_mut().for_each(|result| result.purged &= api.output.is_json());
         printer.print(&results)?;
 
-        let Some(next) = next else { break tally.failure() };
+        let Some(next) = next else {
+            let may_undo = request.replace && request.keys.len() > 1;
+            let advice = how_to_continue(None, started.as_deref(), true);
+            break tally.failure().map(|reason| if may_undo { format!("{reason}. {advice}") } else { reason });
+        };
         after = Some(next.key);
     };
     printer.finish();

@@ -262,8 +262,8 @@ pub async fn undelete(
 
     let needs_time = bucket.configuration.lifecycle.is_some() || span.started.is_some();
     let times = if needs_time { Some(BucketTimes::read(admin, &bucket).await) } else { None };
-    // Named keys do not depend on other shards, and an estimate of the time suffices for the rules.
-    let times = times.filter(|times| times.is_ok() || spec.prefix.is_some() || span.started.is_some()).transpose()?;
+    // Named keys do not depend on other shards, and make do with an estimate of the time.
+    let times = times.filter(|times| times.is_ok() || spec.prefix.is_some()).transpose()?;
     let now_ms = times.map_or_else(|| admin.seams.clock.unix_millis(), |times| times.now_ms);
     let restorer = Restorer {
         check: RestoreCheck::new(admin, &bucket, now_ms)?,

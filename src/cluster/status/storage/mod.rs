@@ -77,7 +77,8 @@ impl ClusterStatus {
     /// A member reports an `obtainable_to` of 0 if it lacks an old blob or has yet to compare its disk. Unless they are
     /// unreachable, other missing blobs are new, and so not coded, or are being decoded, and then it has their fragments.
     pub fn has_fragments(&self, group: &RaftGroupView, id: u64) -> bool {
-        let mut reports = group.members.iter().filter(|member| member.node == id && member.unreachable_blobs == 0);
+        let members = group.members.iter().filter(|member| member.node == id && member.applied > 0);
+        let mut reports = members.filter(|member| member.unreachable_blobs == 0);
         self.is_alive(id) && reports.any(|member| member.obtainable_blobs() == 0 || member.obtainable_to > 0)
     }
 

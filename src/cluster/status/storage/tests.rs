@@ -217,12 +217,13 @@ fn lost_objects_do_not_keep_decoding_from_finishing() {
 
 #[test]
 fn only_live_voters_with_all_their_fragments_are_spares() {
-    let cases: [(&str, u64, CodedChange, Option<i64>); 9] = [
+    let cases: [(&str, u64, CodedChange, Option<i64>); 10] = [
         ("all are well", 3, |_| (), Some(1)),
         ("one is down", 3, |it| it.stop(3), Some(0)),
         ("one lacks old blobs", 3, |it| it.lack(3, 0), Some(0)),
         ("one lacks only new or decoded blobs", 3, |it| it.lack(3, 8), Some(1)),
         ("one does not serve the shard", 3, |it| it.view.heartbeats[2].0.groups.clear(), Some(0)),
+        ("one awaits its snapshot", 3, |it| it.view.heartbeats[2].0.groups[1].applied = 0, Some(0)),
         ("two lack old blobs", 3, |it| [1, 3].into_iter().for_each(|node| it.lack(node, 0)), Some(-1)),
         ("one of six is down", 6, |it| it.stop(3), Some(1)),
         ("two of six are down", 6, |it| (3..=4).for_each(|node| it.stop(node)), Some(0)),

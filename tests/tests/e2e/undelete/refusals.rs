@@ -274,7 +274,7 @@ async fn named_keys_are_restored_and_reported_while_another_shard_is_down() -> T
 
     site.cluster.node(2).kill();
     let printed = fails(&site, &format!("undelete bkt --replace {}", keys.join(" ")), "of 16 objects were not").await?;
-    must(printed.contains("it is unknown whether it was restored"), &printed)?;
+    must(printed.contains("unknown whether it was restored") && printed.contains("would undo that"), &printed)?;
     for row in printed.lines().filter(|row| row.contains(" true ")) {
         reads(&mut s3, get(BUCKET, row.split_whitespace().next().unwrap_or_default()), "good").await?;
     }
