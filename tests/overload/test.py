@@ -184,7 +184,7 @@ def cpu_overload(store: Holdfast) -> None:
     with Load(store.addresses, uploads(1024 * KIB), rate=3 * best.rate, timeout=10) as flood:
         time.sleep(15)
         overloaded = measure("overload", flood, 15)
-    # The two uploads in three that are not stored are still received and hashed.
+    # The two uploads in three that are not stored still cost a connection and the check of their signature.
     assert overloaded.rate >= 0.5 * best.rate, "the rate has collapsed"
     assert terms(store.status()) == terms_before, "the overload has caused an election"
 

@@ -81,8 +81,12 @@ impl Disks {
     }
 
     pub fn is_any_congested(&self, set: &DiskSet, now: Instant) -> bool {
-        let mut measured = self.of(set).filter(|disk| matches!(disk.report, DiskReport::Measured { .. }));
-        measured.any(|disk| disk.window.is_congested(now))
+        self.measured(set).any(|window| window.is_congested(now))
+    }
+
+    pub fn are_full_without_delay(&self, set: &DiskSet, now: Instant) -> bool {
+        let is_any_full = self.measured(set).any(|window| !window.has_room(now));
+        is_any_full && !self.measured(set).any(DiskWindow::is_delayed)
     }
 
     pub fn have_room(&self, tenant: &str, demand: &Demand, now: Instant) -> bool {
@@ -126,6 +130,10 @@ impl Disks {
 
     fn of(&self, set: &DiskSet) -> impl Iterator<Item = &Disk> {
         set.voters.iter().filter_map(|voter| self.0.get(voter))
+    }
+
+    fn measured(&self, set: &DiskSet) -> impl Iterator<Item = &DiskWindow> {
+        self.of(set).filter(|disk| matches!(disk.report, DiskReport::Measured { .. })).map(|disk| &disk.window)
     }
 
     fn update(&mut self, set: &DiskSet, change: impl Fn(&mut Disk)) {

@@ -1,6 +1,7 @@
 //! Waits in the [queue](super::queue), and issues the permits. A write for which there is room sets no timer.
 
 use std::convert::Infallible;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use holdfast_wire::pressure::DELAY_LIMIT;
 use parking_lot::Mutex;
 use smallvec::SmallVec;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::demand::{Demand, DiskSet};
 use super::disks::DiskReport;
@@ -20,6 +21,8 @@ use super::writer::{Writer, current_writer};
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 /// How often a long wait is compared with what explains it.
 const LATENESS_INTERVAL: Duration = Duration::from_millis(250);
+/// How long an upload that has waited unread may keep its room while the beginning of its body arrives.
+const RECEIVING_MAX: Duration = Duration::from_secs(1);
 /// The tenant of migrations and other work without a client.
 const CLUSTER_TENANT: &str = "system/cluster";
 
@@ -85,6 +88,11 @@ impl DiskGate {
 
     pub fn is_any_congested(&self, disks: &DiskSet) -> bool {
         self.queue.lock().disks.is_any_congested(disks, Instant::now())
+    }
+
+    /// Whether writes have to wait for something other than these disks, such as the CPU or a link.
+    pub fn is_full_without_delay(&self, disks: &DiskSet) -> bool {
+        self.queue.lock().disks.are_full_without_delay(disks, Instant::now())
     }
 
     /// Never returns.
@@ -175,6 +183,23 @@ impl DiskPermit<'_> {
         let Some((demand, room)) = self.suspended.take() else { return };
         self.gate.queue.lock().take(&self.tenant, &demand, room);
         self.held = Some((demand, room));
+    }
+
+    /// Awaits data from the client, and keeps the room meanwhile for at most [`RECEIVING_MAX`]. The wait does not count
+    /// towards the duration of the write.
+    pub async fn receiving<T>(&mut self, data: impl Future<Output = T>) -> T {
+        let mut data = pin!(data);
+        let received = match timeout(RECEIVING_MAX, &mut data).await {
+            Ok(received) => received,
+            Err(_) => {
+                self.suspend();
+                data.await
+            }
+        };
+
+        self.resume();
+        self.began = Instant::now();
+        received
     }
 
     /// Shrinks the windows once the write has lasted for longer than [`DELAY_LIMIT`], and for a time that `is_explained`

@@ -454,3 +454,25 @@ async fn an_upload_takes_no_room_while_it_waits_for_its_client() {
     timeout(SECOND, client.follow(&mut permit)).await.unwrap_err();
     assert!(!has_room());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_client_of_an_unread_upload_neither_keeps_its_room_nor_makes_it_late() {
+    let model = Model::new(1, MIB, 60 * SECOND);
+    let gate = &model.gates[0];
+    let long = demand(1000 * MIB, 1, false);
+    let mut permits: Vec<_> = (0..2).map(|_| gate.permit()).collect();
+    assert!(permits.iter_mut().all(|permit| permit.try_take(&long, &*model.disk)));
+    assert!(gate.is_full_without_delay(&long.disks));
+
+    let client = async {
+        sleep(SECOND / 2).await;
+        assert!(gate.is_full_without_delay(&long.disks));
+        sleep(5 * SECOND).await;
+        assert!(!gate.is_full_without_delay(&long.disks));
+    };
+    permits[0].receiving(client).await;
+    assert!(gate.is_full_without_delay(&long.disks));
+
+    timeout(SECOND, permits[0].watch_lateness(|_: Duration| false)).await.unwrap_err();
+    assert!(!gate.is_any_congested(&long.disks));
+}

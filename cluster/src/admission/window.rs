@@ -85,6 +85,10 @@ impl DiskWindow {
         self.congested_until.is_some_and(|until| now < until)
     }
 
+    pub fn is_delayed(&self) -> bool {
+        self.delay > TARGET / 2
+    }
+
     /// Whether a write may begin. One of any size does, so that small ones cannot starve it.
     pub fn has_room(&self, now: Instant) -> bool {
         if self.used > 0 {
@@ -153,7 +157,7 @@ impl DiskWindow {
         if self.delay.max(Duration::from_millis(backlog.stalled_ms.into())) > SHORT_DELAY / 3 {
             self.busy_until = Some(now + BUSY_FOR);
         }
-        if self.delay > TARGET / 2 {
+        if self.is_delayed() {
             self.congested_until = Some(now + CONGESTED_FOR);
         }
 

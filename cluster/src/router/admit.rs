@@ -28,18 +28,28 @@ use crate::admission::{
 
 impl RouterCore {
     /// An upload waits with the beginning of its body in hand. A silent client thus takes no room, and the connection
-    /// of a short upload is read to its end, which shows when the client has gone.
+    /// of a short upload is read to its end, which shows when the client has gone. If the CPU or a link is the limit,
+    /// it waits with its body unread, because receiving that would starve the uploads that have begun.
     pub async fn admit_and_upload(
         &self,
         bucket: &Bucket,
         key: &ObjectKey,
-        body: Body,
+        mut body: Body,
     ) -> Result<UploadedBlob, RouteError> {
-        let body = with_beginning_received(body).await?;
-        let is_received = body.len.is_some_and(|len| len <= REPLAY_BYTES as u64);
         let point = point_of(bucket, key);
-        let mut permit = self.admit(point, Some(DiskWork::upload(body.len))).await?;
+        let work = DiskWork::upload(body.len);
+        let waits_unread =
+            self.demand(point, work).is_some_and(|(_, demand)| self.gate.is_full_without_delay(&demand.disks));
+        if !waits_unread {
+            body = with_beginning_received(body).await?;
+        }
 
+        let mut permit = self.admit(point, Some(work)).await?;
+        if waits_unread {
+            body = permit.receiving(with_beginning_received(body)).await?;
+        }
+
+        let is_received = body.len.is_some_and(|len| len <= REPLAY_BYTES as u64);
         let client = ClientWait::default();
         let watching = async {
             if is_received {

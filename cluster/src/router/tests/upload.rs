@@ -11,6 +11,7 @@ use holdfast_wire::error::CallError;
 use holdfast_wire::format::TIMED_BLOBS_FORMAT;
 use holdfast_wire::heartbeat::Heartbeat;
 use holdfast_wire::id::{BlobId, NodeId};
+use holdfast_wire::pressure::Pressure;
 use holdfast_wire::service::{Body, ServiceResponse};
 use parking_lot::Mutex;
 
@@ -454,4 +455,35 @@ async fn a_late_upload_can_still_be_named() {
     });
     let uploaded = bench.router.upload(&bench.bucket, &key("k"), Body::streamed(chunks(1).0)).await.unwrap();
     assert_eq!(uploaded.name_by, Instant::now() + Duration::from_secs(8));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_upload_waits_unread_only_if_its_disks_do_not_explain_the_wait() {
+    for (delay_ms, chunks_read) in [(0, 0), (600, 16)] {
+        let bench = bench(1).await;
+        let got = Arc::new(Mutex::new(Vec::new()));
+        let into = got.clone();
+        bench.fleet.node(1).script(move |_| take(usize::MAX, into.clone(), uploaded()));
+        let mut pressure = Pressure::default();
+        pressure.backlog.delay_ms = delay_ms;
+        for node in &bench.fleet.nodes {
+            node.load.lock().pressure = Some(pressure);
+            node.speak();
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+
+        // This upload fills the windows until it is dropped.
+        let mut endless = bench.upload(chunks(17).0.chain(futures::stream::pending()).boxed()).boxed();
+        assert!(futures::poll!(&mut endless).is_pending());
+
+        let (body, taken) = chunks(16);
+        let mut waiting = bench.upload(body).boxed();
+        assert!(futures::poll!(&mut waiting).is_pending());
+        assert_eq!(bench.router.metrics().disk_waiting.load(Ordering::Relaxed), 1);
+        assert_eq!(taken.load(Ordering::Relaxed), chunks_read, "a delay of {delay_ms} ms");
+
+        drop(endless);
+        waiting.await.unwrap();
+        assert_eq!(got.lock().last().map(BytesMut::len), Some(16 * CHUNK));
+    }
 }
