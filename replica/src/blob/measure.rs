@@ -3,9 +3,11 @@
 //! so upload figures cover all three nodes.
 #![expect(clippy::disallowed_methods, reason = "reads its own CPU time from the system")]
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
-use holdfast_fragments::fanout::FollowerHealth;
+use holdfast_fragments::fanout::{FollowerHealth, FollowerPace};
 use holdfast_wire::id::BlobId;
 use rustfs_erasure_codec::galois_8;
 use tokio::time::Instant;
@@ -55,8 +57,8 @@ async fn upload(
     let majority = followers.len().div_ceil(2) + 1;
     let form = fanout::UploadForm::Copies { len: None };
     let id = BlobId(id);
-    let upload =
-        fanout::Fanout { group: GROUP, id, form, followers: &targets, majority, health: &|_| FollowerHealth::IDLE };
+    let idle = FollowerHealth { pace: FollowerPace::Normal, delay: Some(Duration::ZERO) };
+    let upload = fanout::Fanout { group: GROUP, id, form, followers: &targets, majority, health: &|_| idle };
     let outcome = fanout::receive(&own.store, &upload, body).await.unwrap();
     assert!(outcome.holders.len() + 1 >= majority);
 }

@@ -179,10 +179,4 @@ impl SiteSettings {
         let partners = self.buckets.iter().filter_map(new_partner).collect();
         SiteConfirmation { standby, version: snapshot.version, read_ms: snapshot.read_ms, partners }
     }
-
-    /// The buckets that are neither excluded nor paired.
-    pub fn unpaired(&self) -> Vec<(BucketName, UnpairedReason)> {
-        let reason = |bucket: &Bucket| Some((bucket.name.clone(), UnpairedReason::of(self.link.as_ref()?, bucket)?));
-        self.buckets.iter().filter_map(reason).collect()
-    }
 }

@@ -28,7 +28,7 @@ pub use address_book::{AddressBook, AddressHint, Announcement, ReachReport};
 pub use client::{Client, PeerTarget};
 pub use heartbeats::{HEARTBEATS, read_heartbeats, serve_heartbeats};
 pub use log_throttle::LogThrottle;
-pub use remote::{CALL, RemoteReplica, read_call, serve_call};
+pub use remote::{CALL, RemoteReplica, read_call};
 pub use server::{IdentityProvider, PeerHandler, serve};
 pub use shared::SHARED_MAX;
 pub use waiting_room::{Seat, WaitingRoom};

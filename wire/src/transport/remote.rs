@@ -1,6 +1,5 @@
 //! A replica on another node as a [`Service`], and the server side of its requests.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -142,11 +141,4 @@ pub fn read_call(head: &[u8], payload: Body) -> Result<(RequestContext, Request,
     let (context, request) = decode(head)?;
     let body = if is_framed(&request) { Body::streamed(Unframer::new(payload.stream)) } else { payload };
     Ok((context, request, body))
-}
-
-/// Serves a request to [`CALL`].
-pub async fn serve_call(service: Arc<dyn Service>, head: Bytes, payload: Body) -> Result<(Bytes, Body), CallError> {
-    let (context, request, payload) = read_call(&head, payload)?;
-    let (response, body) = context::within(context, service.call(request, payload)).await?;
-    Ok((encode(&response), body))
 }

@@ -6,12 +6,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt};
+use holdfast_wire::context;
 use holdfast_wire::error::CallError;
 use holdfast_wire::handshake::{ClusterSecret, PeerIdentity};
 use holdfast_wire::id::NodeId;
 use holdfast_wire::request::{GetObject, RangeSpec};
 use holdfast_wire::service::{Body, Service};
-use holdfast_wire::transport::{CALL, Client, IdentityProvider, PeerHandler, serve, serve_call, serve_heartbeats};
+use holdfast_wire::transport::{
+    CALL, Client, IdentityProvider, PeerHandler, encode, read_call, serve, serve_heartbeats,
+};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -26,7 +29,13 @@ impl PeerHandler for Peer {
         let node = self.0.clone();
         let call = CALL.has_path(path);
         async move {
-            if call { serve_call(node, head, payload).await } else { Ok(serve_heartbeats(node.heartbeats())) }
+            if !call {
+                return Ok(serve_heartbeats(node.heartbeats()));
+            }
+
+            let (request_context, request, payload) = read_call(&head, payload)?;
+            let (response, body) = context::within(request_context, node.call(request, payload)).await?;
+            Ok((encode(&response), body))
         }
         .boxed()
     }

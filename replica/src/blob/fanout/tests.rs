@@ -59,7 +59,8 @@ impl ThreeNodes {
     ) -> Result<(Vec<NodeId>, u64), CallError> {
         let followers = [0, 1].map(|n| self.followers[n].follower(&self.client, n, self.roles[n]));
         let paces = self.paces;
-        let health = move |node: NodeId| FollowerHealth { pace: paces[node.0 as usize - 2], ..FollowerHealth::IDLE };
+        let health =
+            move |node: NodeId| FollowerHealth { pace: paces[node.0 as usize - 2], delay: Some(Duration::ZERO) };
         let fanout = Fanout { group: GROUP, id: ID, form, followers: &followers, majority: 2, health: &health };
         let receiving = tokio::time::timeout(Duration::from_secs(60), receive(&self.own.store, &fanout, body));
         let outcome = receiving.await.expect("an upload does not hang")?;

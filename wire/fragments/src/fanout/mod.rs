@@ -68,11 +68,6 @@ pub struct FollowerHealth {
     pub delay: Option<Duration>,
 }
 
-impl FollowerHealth {
-    /// A live follower with idle disks.
-    pub const IDLE: Self = Self { pace: FollowerPace::Normal, delay: Some(Duration::ZERO) };
-}
-
 /// The client's side of an upload.
 pub struct UploadSource {
     pub body: BoxStream<'static, Result<Bytes, CallError>>,

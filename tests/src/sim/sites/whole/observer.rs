@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use holdfast_gateway_sync::site;
 use holdfast_wire::replication::SiteRole;
-use holdfast_wire::site::SiteSettings;
+use holdfast_wire::site::{SiteSettings, UnpairedReason};
 use http::{Method, StatusCode};
 use tokio::time::sleep;
 
@@ -114,10 +114,13 @@ impl WholeSiteOperator {
     async fn compare(&self) -> Result<Result<SiteSettings, String>, String> {
         let (primary, standby) = (self.context.primary(), self.context.primary().other());
         let (ours, objects) = (self.observe(primary).await?, self.objects_at(primary).await?);
-        if !ours.link.as_ref().is_some_and(|link| link.is_in_sync()) || !ours.unpaired().is_empty() {
-            return Err(format!("the link is {:?}, and {:?} are unpaired", ours.link, ours.unpaired()));
-        }
+        let Some(link) = ours.link.as_ref().filter(|link| link.is_in_sync()) else {
+            return Err(format!("the link is {:?}", ours.link));
+        };
         for bucket in &ours.buckets {
+            if let Some(reason) = UnpairedReason::of(link, bucket) {
+                return Err(format!("{} is unpaired: {reason:?}", bucket.name));
+            }
             self.context.site(primary).has_sent(bucket).await?;
         }
         let (theirs, copies) = (self.observe(standby).await?, self.objects_at(standby).await?);

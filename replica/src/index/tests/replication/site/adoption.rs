@@ -12,6 +12,12 @@ fn other(bucket: &str) -> RemoteBucket {
     RemoteBucket { remote: "other".to_owned(), bucket: bucket.to_owned() }
 }
 
+/// The buckets that are neither excluded nor paired.
+fn unpaired(site: &Site) -> Vec<(BucketName, UnpairedReason)> {
+    let (link, buckets) = (site.link(), site.settings().buckets);
+    buckets.iter().filter_map(|bucket| Some((bucket.name.clone(), UnpairedReason::of(&link, bucket)?))).collect()
+}
+
 fn bucket_report(site: &Site, name: &str) -> SiteReport {
     SiteReport::of(site.settings().cluster, &site.bucket(name), "key".to_owned()).unwrap()
 }
@@ -30,7 +36,7 @@ fn a_new_bucket_is_paired_at_once_and_its_copy_is_created_with_its_rules() {
     east.create_with("docs", vec![(Document::Policy, "deny".to_owned())]).unwrap();
     east.create("own-scratch").unwrap();
     assert_eq!((east.bucket("docs").revision, east.bucket_link("docs").complete, due(&east)), (2, true, 1));
-    assert_eq!(east.settings().unpaired(), [("docs".parse().unwrap(), UnpairedReason::Unconfirmed)]);
+    assert_eq!(unpaired(&east), [("docs".parse().unwrap(), UnpairedReason::Unconfirmed)]);
 
     east.send(&mut west).unwrap();
     let copy = west.bucket("docs");
@@ -38,7 +44,7 @@ fn a_new_bucket_is_paired_at_once_and_its_copy_is_created_with_its_rules() {
     assert_eq!(west.bucket_link("docs").partner, Some(bucket_report(&east, "docs").id));
     assert_eq!(east.bucket_link("docs").partner, Some(bucket_report(&west, "docs").id));
     assert_eq!((east.bucket_link("docs").complete, due(&east), west.settings().buckets.len()), (true, 2, 2));
-    assert!(east.link().is_in_sync() && east.settings().unpaired().is_empty());
+    assert!(east.link().is_in_sync() && unpaired(&east).is_empty());
 }
 
 #[test]
@@ -152,7 +158,7 @@ fn a_recreated_bucket_never_takes_over_the_copy_of_its_predecessor() {
     assert!(SiteMember::is_detached(&kept) && kept.document(Document::Policy).is_none());
     assert_eq!((west.bucket_link("photos").role, west.link().role), (SiteRole::Fenced, SiteRole::Standby));
     east.change(SiteChange::Meet { report: west.report(), offer: None }).unwrap();
-    assert_eq!(east.settings().unpaired(), [(kept.name.clone(), UnpairedReason::NameTaken)]);
+    assert_eq!(unpaired(&east), [(kept.name.clone(), UnpairedReason::NameTaken)]);
     assert!(!east.link().needs_snapshot(&west.report()), "nothing is sent again while the name is taken");
 
     west.replicate("photos", ReplicationChange::Stop { force: true }).unwrap();
@@ -195,7 +201,7 @@ fn an_existing_pair_is_adopted_without_a_pass_and_a_source_once_it_stops() {
     east.start(&mut west);
     east.send(&mut west).unwrap();
     assert!(east.bucket_link("photos").complete && west.bucket("photos").document(Document::Policy) == Some("deny"));
-    assert_eq!(east.settings().unpaired(), [("docs".parse().unwrap(), UnpairedReason::Source)]);
+    assert_eq!(unpaired(&east), [("docs".parse().unwrap(), UnpairedReason::Source)]);
     east.replicate("docs", ReplicationChange::Stop { force: false }).unwrap();
     assert!(SiteMember::of(&east.bucket("docs")).is_some() && !east.bucket_link("docs").complete);
 }
