@@ -1,6 +1,7 @@
 //! A standby has the primary's settings, and nobody else changes them.
 
 use holdfast_wire::configuration::Versioning;
+use holdfast_wire::id::BucketName;
 use holdfast_wire::identity::AccessKey;
 use holdfast_wire::remote::{RemoteBucket, RemoteRefusal};
 use holdfast_wire::replication::{ReplicationRefusal, SiteAnnouncement, SiteReport};
