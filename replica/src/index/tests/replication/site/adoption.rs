@@ -15,7 +15,8 @@ fn other(bucket: &str) -> RemoteBucket {
 
 /// The buckets that are neither excluded nor paired.
 fn unpaired(site: &Site) -> Vec<(BucketName, UnpairedReason)> {
-    let (link, buckets) = (site.link(), site.settings().buckets);
+    let link = site.link();
+    let buckets = site.settings().buckets;
     buckets.iter().filter_map(|bucket| Some((bucket.name.clone(), UnpairedReason::of(&link, bucket)?))).collect()
 }
 
