@@ -49,7 +49,8 @@ fn footers(u: &mut Unstructured<'_>) -> arbitrary::Result<()> {
         file_len = u.arbitrary()?;
     }
     if u.ratio(1, 8)? {
-        tail = u.bytes(u.len())?.to_vec();
+        arbitrary_footer(u.bytes(u.len())?, file_len);
+        return Ok(());
     }
     let same = tail.ends_with(footer.bytes()) && file_len == (body.len() + footer.bytes().len()) as u64;
     let (parsed, held) = measured(|| Footer::parse(&tail, file_len));
@@ -68,6 +69,40 @@ fn footers(u: &mut Unstructured<'_>) -> arbitrary::Result<()> {
     }
     either_form(&tail, file_len, same, &StoredFooter::Copy(footer.clone()));
     fragment_footers(u, &footer)
+}
+
+/// The fuzzer learns checksums from comparisons, so arbitrary bytes can be the valid footer of another blob.
+fn arbitrary_footer(tail: &[u8], file_len: u64) {
+    let (parsed, held) = measured(|| StoredFooter::parse(tail, file_len));
+    assert!(held <= 4096 + 4 * tail.len(), "{held} bytes for a footer of {}", tail.len());
+
+    let footer = match parsed {
+        Ok(Ok(footer)) => footer,
+        Ok(Err(needed)) => return assert_needed(needed, tail, file_len),
+        Err(_) => return,
+    };
+    let blocks_len = match &footer {
+        StoredFooter::Copy(copy) => copy.trailer().len,
+        StoredFooter::Fragment(fragment) => fragment::blocks_len(fragment.trailer().len, fragment.kind()),
+    };
+    let (summed, sum) = footer.bytes().split_last_chunk::<SUM>().expect("a footer ends with its checksum");
+
+    assert!(tail.ends_with(footer.bytes()), "{tail:?} of {file_len}");
+    assert_eq!(blocks_len + footer.bytes().len() as u64, file_len, "{tail:?}");
+    assert_eq!(reference_crc32c(summed), u32::from_le_bytes(*sum), "{tail:?} of {file_len}");
+}
+
+/// CRC-32C by its definition, one bit at a time.
+fn reference_crc32c(bytes: &[u8]) -> u32 {
+    const POLYNOMIAL: u32 = 0x82f6_3b78;
+    let shift = |crc: u32, _| (crc >> 1) ^ ((crc & 1) * POLYNOMIAL);
+    !bytes.iter().fold(!0, |crc, byte| (0..8).fold(crc ^ u32::from(*byte), shift))
+}
+
+/// A parser may ask only for more than it has, and for little of the file.
+fn assert_needed(needed: usize, tail: &[u8], file_len: u64) {
+    assert!(needed > tail.len(), "it needs what it has: {tail:?} of {file_len}");
+    assert!(needed as u64 <= 128 + file_len / 1000, "it needs {needed} bytes: {tail:?} of {file_len}");
 }
 
 /// As [`footers`], for a fragment of the blob that `copy` describes.
@@ -96,8 +131,8 @@ fn either_form(tail: &[u8], file_len: u64, same: bool, valid: &StoredFooter) {
     match parsed {
         Ok(Ok(parsed)) => assert!(same && parsed == *valid, "a changed footer is accepted: {tail:?} of {file_len}"),
         Ok(Err(needed)) => {
-            assert!(!same && needed > tail.len(), "it needs what it has: {tail:?} of {file_len}");
-            assert!(needed as u64 <= 128 + file_len / 1000, "it needs {needed} bytes: {tail:?} of {file_len}");
+            assert!(!same, "a whole footer is not enough: {tail:?} of {file_len}");
+            assert_needed(needed, tail, file_len);
         }
         Err(_) => assert!(!same, "a valid footer is refused: {tail:?} of {file_len}"),
     }
