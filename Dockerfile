@@ -10,7 +10,7 @@
 # The base images are pinned by version tag, which their publishers may rebuild. For a reproducible build, pin them by
 # digest: --build-arg RUST_IMAGE=docker.io/library/rust@sha256:… (`docker buildx imagetools inspect TAG`).
 
-ARG RUST_IMAGE=docker.io/library/rust:1.99.1-slim-bookworm
+ARG RUST_IMAGE=docker.io/library/rust:1.100.1-slim-bookworm
 ARG DEBIAN_IMAGE=docker.io/library/debian:13.1-slim
 ARG UBI_IMAGE=registry.access.redhat.com/ubi9/ubi-micro:9.6
 

@@ -179,7 +179,7 @@ async fn create(
 ) -> CommandResult {
     let client = api::client(flags)?;
     let created = super::create(&client, &*location.open()?, &Seams::real()).await.map_err(failed)?;
-    output.print(&created, |created| {
+    output.write(&created, |created| {
         let Manifest { copied_blobs, copied_bytes, .. } = created.manifest;
         let missing = missing_lines(&created.missing);
         format!("{} ({copied_blobs} blobs of {copied_bytes} bytes copied)\n{missing}", line(&created.manifest))
@@ -198,7 +198,7 @@ async fn verify(
     let name = if name.is_some() { name } else { name_file::read()? };
     let store = location.open()?;
     let verified = super::verify::verify(&*store, name.as_deref(), percent, &Seams::real()).await.map_err(failed)?;
-    output.print(&verified, |VerifiedBackup { name, blobs, read_blobs, read_bytes, missing, .. }| {
+    output.write(&verified, |VerifiedBackup { name, blobs, read_blobs, read_bytes, missing, .. }| {
         let findings = if missing.is_empty() { "no problem found\n".to_owned() } else { missing_lines(missing) };
         format!(
             "{name}: read the metadata, checked the sizes of {blobs} blobs, and read {read_blobs} blobs of \

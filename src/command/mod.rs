@@ -74,8 +74,13 @@ pub fn failed(error: impl Into<AnyError>) -> CommandError {
 
 /// Prints the error to stderr and returns the exit code.
 pub fn print_error(code: u8, error: &dyn fmt::Display) -> ExitCode {
-    Stderr.line(format!("{ERROR_PREFIX}{error}"));
+    write_error(error);
     ExitCode::from(code)
+}
+
+/// Prints the error to stderr.
+pub fn write_error(error: &dyn fmt::Display) {
+    Stderr.line(format!("{ERROR_PREFIX}{error}"));
 }
 
 /// Formats command lines for the end of a command's help. A test checks that they parse.

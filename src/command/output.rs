@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::table::table;
-use super::{CommandResult, failed};
+use super::{CommandError, CommandResult, failed};
 use crate::command::print::Stream::Stdout;
 use crate::text::printable_value;
 
@@ -36,13 +36,23 @@ impl OutputArgs {
         if json { Self { format: OutputFormat::Json } } else { self }
     }
 
-    /// Prints `value` as JSON, or as `text` formats it. Returns success, so that a command can end with it.
+    /// Like [`write`](Self::write), but returns success, so that a command can end with it.
     pub fn print<T: Serialize + DeserializeOwned>(self, value: &T, text: impl Fn(&T) -> String) -> CommandResult {
+        self.write(value, text)?;
+        Ok(ExitCode::SUCCESS)
+    }
+
+    /// Prints `value` as JSON, or as `text` formats it.
+    pub fn write<T: Serialize + DeserializeOwned>(
+        self,
+        value: &T,
+        text: impl Fn(&T) -> String,
+    ) -> Result<(), CommandError> {
         match self.format {
             OutputFormat::Json => Stdout.json(serde_json::to_string_pretty(value).map_err(failed)?),
             OutputFormat::Text => Stdout.lines(&formatted(value, text).map_err(failed)?),
         }
-        Ok(ExitCode::SUCCESS)
+        Ok(())
     }
 }
 

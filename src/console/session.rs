@@ -253,7 +253,7 @@ impl ConsoleSessions {
 
     /// Encrypts and authenticates a value. `purpose` prevents one kind of value from being used as another.
     pub fn sealed(&self, purpose: &[u8], what: &impl Serialize) -> String {
-        let plain = postcard::to_stdvec(what).expect("claims are always encodable");
+        let plain = postcard::to_vec(what).expect("claims are always encodable");
         URL_SAFE_NO_PAD.encode(self.seal.seal(&*self.random, purpose, &plain))
     }
 

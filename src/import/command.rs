@@ -84,7 +84,7 @@ impl Run for ImportCommand {
                 imported = import.run() => imported.map_err(failed)?,
                 () = stopping => return Err(failed("exited immediately: incomplete uploads may remain in the target")),
             };
-            output.print(&imported, Imported::text)?;
+            output.write(&imported, Imported::text)?;
             imported.shortfall().map_or(Ok(ExitCode::SUCCESS), |reason| Err(failed(reason)))
         })
     }

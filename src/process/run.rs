@@ -17,7 +17,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::{dev, minio, profile, start_watch};
 use crate::command::flags::Flags;
 use crate::command::print::Stream::Stdout;
-use crate::command::{AnyError, FAILED, USAGE_ERROR, print_error};
+use crate::command::{AnyError, FAILED, USAGE_ERROR, print_error, write_error};
 use crate::config::key::CommandRole;
 use crate::config::layer::is_default;
 use crate::config::{Config, LogConfig, node_config, peers};
@@ -236,7 +236,7 @@ async fn live(config: Config, nodes: usize, seams: Seams, supervisor: Option<&Su
         tokio::select! {
             reason = process.failed() => {
                 // Exit immediately: the process must not respond, write or transfer leadership any more.
-                print_error(FAILED, &reason);
+                write_error(&reason);
                 std::process::exit(FAILED.into());
             }
             () = ready => {}

@@ -147,7 +147,7 @@ impl BucketSummary {
 
 /// The size of a value in a message or a log entry, in bytes.
 pub fn encoded_len(value: &impl Serialize) -> usize {
-    postcard::serialize_with_flavor(value, postcard::ser_flavors::Size::default()).expect("records are encodable")
+    postcard::serialized_size(value).expect("records are encodable")
 }
 
 #[cfg(test)]

@@ -145,7 +145,7 @@ mod tests {
         assert!(child.id == 7 && child.span != 1 && child.span != 0);
         assert_ne!(trace.child("read", 3), trace.child("read", 4));
         assert_eq!(current(), RequestContext::default());
-        let bytes = postcard::to_allocvec(&RequestContext::default()).unwrap();
+        let bytes = postcard::to_vec(&RequestContext::default()).unwrap();
         assert_eq!(bytes.len(), 2, "untraced requests carry next to nothing");
     }
 }

@@ -75,8 +75,8 @@ pub struct AccessDigest([u8; 32]);
 
 impl AccessDigest {
     pub fn of(stored: &ObjectAccess, current: Option<&ObjectAccess>) -> Self {
-        let encoded =
-            postcard::to_extend(&(stored, current), Vec::<u8>::new()).expect("ACLs and tags are always encodable");
+        let encoded = postcard::serialize_with_flavor(&(stored, current), Vec::<u8>::new())
+            .expect("ACLs and tags are always encodable");
         Self(Sha256::digest(encoded).into())
     }
 }

@@ -98,7 +98,7 @@ mod tests {
     /// A configuration as every release stores it.
     fn stored(documents: &[(Document, &str)]) -> Vec<u8> {
         let documents: BTreeMap<_, _> = documents.iter().copied().collect();
-        postcard::to_stdvec(&(Versioning::Enabled, None::<()>, None::<()>, None::<()>, documents)).unwrap()
+        postcard::to_vec(&(Versioning::Enabled, None::<()>, None::<()>, None::<()>, documents)).unwrap()
     }
 
     #[test]
@@ -119,7 +119,7 @@ mod tests {
         assert_eq!(Vec::from_iter(configuration.documents.keys().copied()), [Document::Policy, Document::KeyMap]);
         assert_eq!(configuration.relations.era, Some(Era(3)));
         assert_eq!(configuration.relations.link.as_ref().unwrap().key, "a key=b");
-        assert_eq!(postcard::to_stdvec(&configuration).unwrap(), bytes);
+        assert_eq!(postcard::to_vec(&configuration).unwrap(), bytes);
     }
 
     #[test]

@@ -52,7 +52,7 @@ impl DiskWork {
 /// The voters of a shard, and whether a write needs all of them or a majority.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DiskSet {
-    pub voters: SmallVec<[NodeId; 8]>,
+    pub voters: SmallVec<NodeId, 8>,
     pub needs_all: bool,
 }
 

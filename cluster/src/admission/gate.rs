@@ -121,7 +121,7 @@ impl DiskPermit<'_> {
     pub fn try_take(&mut self, demand: &Demand, reports: &dyn DiskReports) -> bool {
         let now = Instant::now();
         let voters = demand.disks.voters.iter();
-        let latest: SmallVec<[_; 8]> = voters.map(|node| (*node, reports.report(*node, now))).collect();
+        let latest: SmallVec<_, 8> = voters.map(|node| (*node, reports.report(*node, now))).collect();
 
         let mut queue = self.gate.queue.lock();
         let mut is_adjusted = false;

@@ -75,7 +75,7 @@ impl MembershipView {
     /// The delay within which a majority of the voters stays, and the longest one.
     fn voter_delays(&self, group: GroupId, now: Instant) -> Option<(Duration, Duration)> {
         let voters = self.acting_voters(group);
-        let mut delays: SmallVec<[Duration; 8]> =
+        let mut delays: SmallVec<Duration, 8> =
             voters.iter().filter_map(|voter| self.write_delay(*voter, now)).collect();
         delays.sort_unstable();
         Some((*delays.get(voters.len() / 2)?, *delays.last()?))

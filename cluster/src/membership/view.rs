@@ -217,7 +217,7 @@ impl MembershipView {
     }
 
     /// The replicas of a group that could serve a read, without those in `except`.
-    pub fn candidates(&self, group: GroupId, except: &[NodeId], now: Instant) -> SmallVec<[Candidate; 8]> {
+    pub fn candidates(&self, group: GroupId, except: &[NodeId], now: Instant) -> SmallVec<Candidate, 8> {
         let Some(place) = self.map().group(group) else { return SmallVec::new() };
         // While the group moves to its placement in the map, the current voters still have the data.
         let leader = self.leader(group).and_then(|leader| self.nodes.get(&leader.node)?.status(group));

@@ -61,7 +61,7 @@ impl RouterCore {
         metrics::count(&self.metrics.reads);
         self.budget.lock().earn();
         let mut backoff = BACKOFF;
-        let mut tried = SmallVec::<[NodeId; 8]>::from_slice(ask.avoid);
+        let mut tried = SmallVec::<NodeId, 8>::from(ask.avoid);
         let mut pending = Race::default();
         let mut latest: Option<Arc<NodeLink>> = None;
         let mut last: Option<CallError> = None;

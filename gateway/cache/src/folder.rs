@@ -40,10 +40,6 @@ struct EvictionListener;
 impl Lifecycle<BlockName, u64> for EvictionListener {
     type RequestState = Vec<BlockName>;
 
-    fn begin_request(&self) -> Vec<BlockName> {
-        Vec::new()
-    }
-
     fn on_evict(&self, gone: &mut Vec<BlockName>, name: BlockName, _: u64) {
         gone.push(name);
     }
@@ -99,9 +95,11 @@ impl FolderTier {
 
     /// Adds a file to the index and removes the files that it evicts.
     async fn enter(&self, name: BlockName, len: u64) {
+        let mut evicted = Vec::new();
+        self.index.insert_with_lifecycle(name, len, &mut evicted);
+
         // A replaced entry is also reported as evicted.
-        let gone =
-            self.index.insert_with_lifecycle(name, len).into_iter().filter(|gone| !self.index.contains_key(gone));
+        let gone = evicted.into_iter().filter(|gone| !self.index.contains_key(gone));
         for gone in gone {
             let removed = self.at(gone, |files, path| files.remove_file(path)).await;
             if let Err(error) = removed.or_else(absent) {

@@ -120,7 +120,7 @@ impl SessionIssuer {
         random.fill(&mut bytes);
         let start = format!("{PREFIX}{}", letters(&bytes));
         let access_key = format!("{start}{}", mark(&self.secrets[0], &start));
-        let plain = postcard::to_stdvec(&(claims, &claims.provenance)).expect("claims are always encodable");
+        let plain = postcard::to_vec(&(claims, &claims.provenance)).expect("claims are always encodable");
         let token = URL_SAFE_NO_PAD.encode(self.seal.seal(random, access_key.as_bytes(), &plain));
         SessionKey { secret: self.secret(&access_key), access_key, token }
     }
@@ -202,7 +202,7 @@ mod tests {
     fn tokens_are_read_across_releases() {
         let sessions = SessionIssuer::new(&ClusterSecret::new("secret"));
         let released: Released = ("role".to_owned(), "name".to_owned(), None, SESSION_MAX_MS + 7);
-        let sealed = sessions.seal.seal(&OsRandom, b"ASIA", &postcard::to_stdvec(&released).unwrap());
+        let sealed = sessions.seal.seal(&OsRandom, b"ASIA", &postcard::to_vec(&released).unwrap());
         let claims = sessions.claims("ASIA", &URL_SAFE_NO_PAD.encode(sealed)).unwrap();
         assert_eq!((&*claims.role, claims.provenance.issued_ms), ("role", 7), "the earliest time of issue");
 

@@ -55,7 +55,7 @@ impl UploadCondition {
 
     /// The ID that the client gets for the upload with this [marked](Self::mark) ID.
     pub fn client_id(&self, stored: UploadId) -> String {
-        let headers = postcard::to_stdvec(self).expect("texts are always encodable");
+        let headers = postcard::to_vec(self).expect("texts are always encodable");
         format!("{stored}.{}", URL_SAFE_NO_PAD.encode(headers))
     }
 

@@ -121,7 +121,8 @@ impl Marker {
     }
 
     fn encode(&self) -> io::Result<Vec<u8>> {
-        let record = postcard::to_extend(self, vec![VERSION]).map_err(|_| io::Error::other("a path is not UTF-8"))?;
+        let record = postcard::serialize_with_flavor(self, vec![VERSION])
+            .map_err(|_| io::Error::other("a path is not UTF-8"))?;
         let mut block = self.slot(self.counter);
         block.resize(ALIGNED, 0);
         Ok([&block[..], &block, &record, &xxh3_64(&record).to_le_bytes()].concat())

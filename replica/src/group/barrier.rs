@@ -17,9 +17,9 @@ use std::time::Duration;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{Epoch, NodeId};
 use holdfast_wire::planted::PlantedBug;
-use openraft::ChangeMembers;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::Precondition;
+use openraft::{ChangeMembers, EntryPayload, Membership};
 use parking_lot::Mutex;
 use tokio::sync::{RwLock, RwLockReadGuard};
 use tokio::time::{Instant, timeout_at};
@@ -27,7 +27,7 @@ use tokio::time::{Instant, timeout_at};
 use super::RaftGroup;
 use super::quorum::is_quorum;
 use crate::index::command::Command;
-use crate::raft::types::{LeaderId, LogId};
+use crate::raft::types::{LeaderId, LogId, Types};
 
 /// How long a count of a blob's holders stays valid after it has begun. Holders pin the blob for longer than this.
 const COUNT_VALIDITY: Duration = Duration::from_secs(14);
@@ -275,8 +275,33 @@ impl RaftGroup {
         }
         let Barrier { leadership, membership, target, .. } = barrier;
         tracing::info!(group = %self.id, voters = ?target, "changing the group's voters");
-        let changed = self.change_members(leadership, membership, ChangeMembers::ReplaceAllVoters(target)).await;
-        changed.inspect_err(|_| *self.gate.barrier.lock() = None)
+        let changed = async {
+            let joint = self.enter_joint(leadership, membership, target).await?;
+            self.finish_voter_change(leadership, joint).await
+        };
+        changed.await.inspect_err(|_| *self.gate.barrier.lock() = None)
+    }
+
+    /// Commits the joint membership of the current voters and `target`.
+    ///
+    /// openraft would skip this step if all majorities of the two sets overlap. That suffices for the log, but the
+    /// custody of blobs is specified and checked for a change in two steps.
+    async fn enter_joint(
+        &self,
+        leadership: LeaderId,
+        membership: Option<LogId>,
+        target: BTreeSet<u64>,
+    ) -> Result<GroupMembership, String> {
+        let GroupMembership { mut sets, nodes, .. } = self.membership();
+        let conditions = self.prepare_change(leadership, membership).await?;
+
+        sets.push(target);
+        let members: BTreeMap<u64, ()> = nodes.iter().map(|node| (node.0, ())).collect();
+        let joint = Membership::new(sets.clone(), members).map_err(|error| error.to_string())?;
+
+        let appended = self.raft.append_membership(joint, EntryPayload::Blank, conditions).await;
+        let committed = appended.map_err(|error| error.to_string())?;
+        Ok(GroupMembership { id: Some(committed.log_id), sets, nodes })
     }
 
     /// Completes the voter change that `joint` is in the middle of. Its barrier was passed before it began.
@@ -310,15 +335,26 @@ impl RaftGroup {
     }
 
     /// Commits `change`, unless the leadership or the membership from which it was decided has ended.
-    ///
-    /// openraft lets a leader go on for a moment after it has committed its own removal, and does not refuse its
-    /// changes. So this member must be a voter of `membership`. openraft itself checks that `membership` is committed.
     async fn change_members(
         &self,
         leadership: LeaderId,
         membership: Option<LogId>,
         change: ChangeMembers<u64, ()>,
     ) -> Result<(), String> {
+        let conditions = self.prepare_change(leadership, membership).await?;
+        let changed = self.raft.change_membership_if(change, false, conditions).await;
+        changed.map(drop).map_err(|error| error.to_string())
+    }
+
+    /// Wakes the group, and returns the conditions under which openraft may append the successor of `membership`.
+    ///
+    /// openraft lets a leader go on for a moment after it has committed its own removal, and does not refuse its
+    /// changes. So this member must be a voter of `membership`. openraft itself checks that `membership` is committed.
+    async fn prepare_change(
+        &self,
+        leadership: LeaderId,
+        membership: Option<LogId>,
+    ) -> Result<[Precondition<Types>; 2], String> {
         let newest = self.membership();
         if newest.id != membership {
             return Err("the group's members have changed meanwhile".to_owned());
@@ -329,11 +365,9 @@ impl RaftGroup {
 
         self.timers.wake().await.map_err(|error| error.to_string())?;
 
-        let conditions = [
+        Ok([
             Precondition::CommittedLeaderId { committed_leader_id: leadership },
             Precondition::LastMembershipLogId { last_membership_log_id: membership },
-        ];
-        let changed = self.raft.change_membership_if(change, false, conditions).await;
-        changed.map(drop).map_err(|error| error.to_string())
+        ])
     }
 }

@@ -56,43 +56,27 @@ impl Timings {
     }
 }
 
-/// Two safeguards without which linearizable reads can be stale. Only the tests that prove them turn one off.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Guards {
-    /// A restarted leader leads only after an election.
-    pub elect_after_restart: bool,
-    /// A restarted member waits out the lease that it may have granted before it takes part.
-    pub silence_after_restart: bool,
-}
-
-impl Default for Guards {
-    fn default() -> Self {
-        Self { elect_after_restart: true, silence_after_restart: true }
-    }
-}
-
-/// Builds the openraft configuration.
-///
-/// `enable_leader_restore` stays off: a restarted leader that resumes without an election serves stale linearizable
-/// reads. Our own task triggers snapshots and purges, based on log size in bytes and entries.
-pub fn raft_config(timings: &Timings, guards: &Guards) -> Arc<Config> {
+/// Builds the openraft configuration. Our own task triggers snapshots and purges, based on log size in bytes and entries.
+pub fn raft_config(timings: &Timings) -> Arc<Config> {
     let config = Config {
         cluster_name: "holdfast".to_owned(),
         // `timers.rs` keeps the time, so these three only limit requests and a lease that outlasts ours.
         enable_tick: false,
+        enable_elect: false,
         heartbeat_interval: REQUEST_TIMEOUT_MS,
         election_timeout_min: REQUEST_TIMEOUT_MS + timings.election_min_ms,
         election_timeout_max: REQUEST_TIMEOUT_MS + timings.election_max_ms,
         // A full queue of applies would block the core, and with it the heartbeats. An item is only a range of the log.
         state_machine_channel_size: Some(1 << 16),
-        enable_leader_restore: Some(!guards.elect_after_restart),
+        // A restarted leader would campaign without a Pre-Vote, and could depose its successor.
+        enable_leader_restore: Some(false),
         max_payload_entries: 1024,
         snapshot_policy: SnapshotPolicy::Never,
         // With any smaller number, openraft purges the log automatically after a snapshot. Only our task may do that.
         max_in_snapshot_log_to_keep: u64::MAX,
         replication_lag_threshold: 10_000_000,
-        api_batch_linger_ms: 0,
-        backoff: "50ms 100ms 200ms ...1s".to_owned(),
+        api_batch_linger_ms: Some(0),
+        backoff: Some("50ms 100ms 200ms ...1s".to_owned()),
         ..Config::default()
     };
     Arc::new(config.validate().expect("constant settings and ordered timings are valid"))

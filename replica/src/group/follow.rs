@@ -1,19 +1,20 @@
 //! Handles a leader's appends, and answers its heartbeats without waiting for the disk.
 //!
-//! openraft answers an empty append only after all earlier writes are synced. A success makes two claims: the follower
+//! openraft answers an empty append only after its ballot and the preceding entry are synced. A success makes two claims: the follower
 //! knows no higher ballot, and it has synced the leader's log up to the preceding entry. The first needs no disk. The
 //! second is already proven if the follower has made it before.
 
 use futures::FutureExt;
 use holdfast_wire::error::CallError;
 use holdfast_wire::planted::PlantedBug;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::AppendEntriesRequest;
 use tokio::task::unconstrained;
 use tokio::time::Instant;
 
 use super::RaftGroup;
 use crate::log::GroupLog;
 use crate::position::{Ballot, Position};
+use crate::protocol::Appended;
 use crate::raft::types::{Types, ballot, position};
 
 /// A leader's ballot and the end of its entries, both of which are on this member's disk.
@@ -38,10 +39,7 @@ impl SyncedPrefix {
 
 impl RaftGroup {
     /// Handles an `AppendEntries` request from a leader.
-    pub(crate) async fn append(
-        &self,
-        request: AppendEntriesRequest<Types>,
-    ) -> Result<AppendEntriesResponse<Types>, CallError> {
+    pub(crate) async fn append(&self, request: AppendEntriesRequest<Types>) -> Result<Appended, CallError> {
         *self.heard.lock() = Instant::now();
         self.commits.leader_committed(request.leader_commit.map_or(0, |committed| committed.index));
 
@@ -56,18 +54,21 @@ impl RaftGroup {
         }
 
         let previous = request.prev_log_id.as_ref().map(position);
+        let last = request.entries.last().map(|entry| position(&entry.log_id)).or(previous);
         let needs_no_sync = (request.entries.is_empty() || PlantedBug::EntriesAsHeartbeat.is_planted())
             && (is_current() || PlantedBug::HeartbeatDeposed.is_planted())
             && previous.is_none_or(|previous| self.synced.lock().covers(leader, previous));
         if needs_no_sync && !PlantedBug::HeartbeatWaits.is_planted() {
             // One poll queues the ballot and the commit index. If the queue is full, the next heartbeat repeats them.
-            let response = unconstrained(self.raft.append_entries(request)).now_or_never();
-            return response.unwrap_or(Ok(AppendEntriesResponse::Success)).map_err(CallError::unavailable);
+            let Some(response) = unconstrained(self.raft.append_entries(request)).now_or_never() else {
+                return Ok(Appended::Success);
+            };
+            return Ok(Appended::new(response.map_err(CallError::unavailable)?, last));
         }
 
-        let last = request.entries.last().map(|entry| position(&entry.log_id)).or(previous);
         let response = self.raft.append_entries(request).await.map_err(CallError::unavailable)?;
-        if matches!(response, AppendEntriesResponse::Success) {
+        let response = Appended::new(response, last);
+        if response == Appended::Success {
             self.note_synced(leader, last);
         }
         Ok(response)

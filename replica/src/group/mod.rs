@@ -54,7 +54,7 @@ use crate::raft::types::{ballot, position};
 
 use barrier::BarrierGate;
 pub(crate) use barrier::{Holders, ProposalPermit};
-pub use config::{Guards, Timings, raft_config};
+pub use config::{Timings, raft_config};
 use follow::SyncedPrefix;
 pub use former::FormerGroup;
 pub(crate) use quiescence::REVIEW_INTERVAL;
@@ -368,7 +368,7 @@ impl RaftGroup {
     }
 
     /// Calls `tell` whenever the leader or term changes. Returns when the group stops.
-    pub async fn role_changes(&self, tell: impl Fn()) {
+    async fn role_changes(&self, tell: impl Fn()) {
         let mut metrics = self.raft.server_metrics();
         let mut seen = None;
         loop {
@@ -387,13 +387,11 @@ impl RaftGroup {
         }
     }
 
-    /// Resolves with the reason when the group fails fatally, after which the process must exit. Never resolves if the
-    /// group was [stopped](Self::stop).
-    pub async fn failed(&self) -> String {
-        // Server metrics change only at elections and close with the Raft core. The full metrics would wake this task
-        // for every entry.
-        let mut rare = self.raft.server_metrics();
-        while rare.changed().await.is_ok() {}
+    /// Calls `tell` whenever the leader or term changes. Resolves with the reason when the group fails fatally, after
+    /// which the process must exit. Never resolves if the group was [stopped](Self::stop).
+    pub async fn supervise(&self, tell: impl Fn()) -> String {
+        self.role_changes(tell).await;
+
         if self.stopping.load(Ordering::Relaxed) {
             return std::future::pending().await;
         }
@@ -406,7 +404,7 @@ impl RaftGroup {
     /// Stops the member and keeps its stored state.
     pub async fn stop(&self) {
         self.stopping.store(true, Ordering::Relaxed);
-        if let Err(error) = self.raft.shutdown().await {
+        if let Err(error) = self.raft.try_shutdown().await {
             tracing::warn!(group = %self.id, %error, "Raft group did not shut down cleanly");
         }
         // When everything shuts down at once, Redis may have stopped first. Do not wait for it.

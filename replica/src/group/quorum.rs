@@ -6,7 +6,7 @@ use holdfast_wire::id::NodeId;
 use smallvec::SmallVec;
 
 /// Some voters of a group. Every strong read makes several such lists, which need no allocation.
-pub type VoterList = SmallVec<[NodeId; 8]>;
+pub type VoterList = SmallVec<NodeId, 8>;
 
 /// Whether `have` is a majority of each set.
 pub fn is_quorum(sets: &[BTreeSet<u64>], have: &[NodeId]) -> bool {
@@ -23,7 +23,7 @@ pub fn enough(sets: &[BTreeSet<u64>]) -> usize {
 
 /// The `candidates`, taken in order, that are needed to make `have` a quorum. `None` if all of them are not enough.
 pub fn missing(sets: &[BTreeSet<u64>], have: &[NodeId], candidates: &[NodeId]) -> Option<VoterList> {
-    let mut all = VoterList::from_slice(have);
+    let mut all = VoterList::from(have);
     let mut added = VoterList::new();
     for candidate in candidates {
         if is_quorum(sets, &all) {

@@ -17,7 +17,7 @@ use super::read_index::ReadIndex;
 use super::timers::RaftTimers;
 use super::unanswered::UnansweredProposals;
 use super::vote::OpenVotes;
-use super::{FormerGroup, Guards, RaftGroup, ReadRounds, Timings, raft_config};
+use super::{FormerGroup, RaftGroup, ReadRounds, Timings, raft_config};
 use crate::file::Lane;
 use crate::format::Format;
 use crate::index::Index;
@@ -52,8 +52,6 @@ pub struct GroupParts<'a> {
     /// The source of the timestamps in proposals.
     pub clock: Arc<ClusterClock>,
     pub timings: Timings,
-    /// Enabled everywhere except in the tests that prove them.
-    pub guards: Guards,
     /// Runs log reads that have to go to disk.
     pub log_reads: Lane,
     /// Runs the blocking syncs of the index.
@@ -68,7 +66,7 @@ pub struct GroupParts<'a> {
     pub on_effects: OnEffects,
     /// Whether the shard map contains a given shard.
     pub shown: Arc<dyn Fn(GroupId) -> bool + Send + Sync>,
-    /// Whether the shard was just split off another one. If so, the parent's leader leads it without an election.
+    /// Whether the shard was just split off another one. If so, the parent's leader campaigns at once.
     pub newborn: bool,
 }
 
@@ -90,7 +88,6 @@ impl RaftGroup {
             rounds,
             clock,
             timings,
-            guards,
             on_effects,
             log_reads,
             index_syncs,
@@ -138,18 +135,13 @@ impl RaftGroup {
             group_log.save_ballot(past.ballot).await.map_err(|error| error.to_string())?;
         }
         let synced = Mutex::new(SyncedPrefix::recover(&group_log));
-        let mut config = raft_config(&timings, &guards);
-        if newborn {
-            // A new shard has had no other leader, and this process cannot have granted a lease for it before a
-            // restart.
-            Arc::make_mut(&mut config).enable_leader_restore = Some(true);
-        }
-        let raft = Raft::new(own.0, config, network, store, machine)
+        let raft = Raft::new(own.0, raft_config(&timings), network, store, machine)
             .await
             .map_err(|error| format!("failed to start group {id}: {error}"))?;
         let unapplied = stored_splits(&group_log, &index, &log_reads).await;
         let stored_splits = unapplied.map_err(|error| format!("failed to read the log of group {id}: {error}"))?;
-        let timers = Arc::new(RaftTimers::new(raft.clone(), log.clone(), group_log.clone(), timings));
+        let led_parent = newborn && group_log.ballot().is_some_and(|ballot| ballot.node == own);
+        let timers = Arc::new(RaftTimers::new(raft.clone(), log.clone(), group_log.clone(), timings, led_parent));
         timers.allow_campaigns(past.is_none());
         let read_index = ReadIndex::new(
             own,

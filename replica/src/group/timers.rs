@@ -34,6 +34,8 @@ pub struct RaftTimers {
     node_log: Log,
     log: GroupLog,
     timings: Timings,
+    /// Whether this member led the shard that this one was just split off. Its first campaign then begins at once.
+    led_parent: bool,
     state: Mutex<TimerState>,
     /// The highest ballot with which a leader has reached this process. openraft reports it only after a sync.
     reached_by: watch::Sender<Option<Ballot>>,
@@ -52,7 +54,7 @@ struct TimerState {
 }
 
 impl RaftTimers {
-    pub fn new(raft: Raft, node_log: Log, log: GroupLog, timings: Timings) -> Self {
+    pub fn new(raft: Raft, node_log: Log, log: GroupLog, timings: Timings, led_parent: bool) -> Self {
         let now = Instant::now();
         let state = Mutex::new(TimerState {
             quiescence: Quiescence::new(timings, now),
@@ -66,11 +68,18 @@ impl RaftTimers {
             node_log,
             log,
             timings,
+            led_parent,
             state,
             reached_by: watch::Sender::new(None),
             may_campaign: AtomicBool::new(false),
             changed: Notify::new(),
         }
+    }
+
+    /// New timers for this member, as if it had led a parent shard.
+    #[cfg(test)]
+    pub fn as_after_leading_parent(&self) -> Self {
+        Self::new(self.raft.clone(), self.node_log.clone(), self.log.clone(), self.timings, true)
     }
 
     /// Runs the timers. Returns if the group has stopped.
@@ -115,9 +124,11 @@ impl RaftTimers {
             let metrics = metrics.borrow_watched();
             metrics.state == ServerState::Follower && is_sole_voter(&metrics.membership_config, metrics.id)
         };
+        // A member that has split late may have granted a lease to the new shard's leader already.
+        let inherits_shard = self.led_parent && self.reached_by.borrow().is_none();
         let time_left = self.update(|state, now| {
             state.liveness.excuse_quorum(now);
-            if needs_no_vote && !state.has_campaigned {
+            if (needs_no_vote || inherits_shard) && !state.has_campaigned {
                 return Duration::ZERO;
             }
             state.liveness.until_campaign(state.election_timeout + handicap, now)
@@ -381,7 +392,7 @@ impl RaftGroup {
             settled: committed
                 && liveness.has_quorum(now)
                 && membership.get_joint_config().len() == 1
-                && membership.learner_ids().next().is_none()
+                && membership.non_write_voter_ids().next().is_none()
                 && followers().all(has_log),
             followers_quiescent: has_quorum && followers().all(|node| agreeing(node, RaftRole::Follower).is_some()),
             has_lease: liveness.has_lease(now),

@@ -56,8 +56,9 @@ impl RaftGroup {
             return Ok(VoteReply { ballot: synced, granted, last });
         }
 
-        // The flag skips openraft's check of its own lease, and has no other effect.
-        let request = VoteQuery { transfer: true, ..query }.request();
+        // Our lease has been checked, so openraft's is overridden. The vote in the metrics would lag by a sync.
+        let current = self.raft.with_raft_state(|state| *state.vote_ref()).await.map_err(CallError::unavailable)?;
+        let request = query.request(current);
         self.raft.vote(request).await.map(VoteReply::from).map_err(CallError::unavailable)
     }
 }

@@ -64,7 +64,7 @@ impl Envelope {
     pub fn encode(&self) -> Bytes {
         let mut bytes = Vec::with_capacity(256 + self.command.body_len());
         bytes.push(self.command.format());
-        postcard::to_extend(self, bytes).expect("an envelope is always encodable").into()
+        postcard::serialize_with_flavor(self, bytes).expect("an envelope is always encodable").into()
     }
 
     /// Returns the request ID in `bytes` and whether they are a client write, without decoding the rest. Returns `None`

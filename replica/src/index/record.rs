@@ -260,7 +260,7 @@ pub fn encode<T: Serialize>(record: &T) -> Bytes {
     // Most records are counters and times, which then need no second allocation.
     let mut bytes = Vec::with_capacity(64);
     bytes.push(VERSION);
-    postcard::to_extend(record, bytes).expect("a record is always encodable").into()
+    postcard::serialize_with_flavor(record, bytes).expect("a record is always encodable").into()
 }
 
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, RecordDecodeError> {
@@ -271,8 +271,8 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, RecordDecodeError>
 pub fn encode_object(object: &Object) -> Bytes {
     let mut bytes = Vec::with_capacity(192);
     bytes.push(VERSION);
-    let bytes = postcard::to_extend(&object.summary, bytes).expect("a summary is always encodable");
-    postcard::to_extend(&object.detail, bytes).expect("a detail is always encodable").into()
+    let bytes = postcard::serialize_with_flavor(&object.summary, bytes).expect("a summary is always encodable");
+    postcard::serialize_with_flavor(&object.detail, bytes).expect("a detail is always encodable").into()
 }
 
 pub fn decode_object(bytes: &[u8]) -> Result<Object, RecordDecodeError> {
@@ -284,9 +284,9 @@ pub fn decode_object(bytes: &[u8]) -> Result<Object, RecordDecodeError> {
 pub fn encode_deleted(leaving: DeletionRecord, object: &Object) -> Bytes {
     let mut bytes = Vec::with_capacity(192);
     bytes.push(if leaving.in_history { IN_HISTORY } else { VERSION });
-    let bytes = postcard::to_extend(&leaving, bytes).expect("two numbers are always encodable");
-    let bytes = postcard::to_extend(&object.summary, bytes).expect("a summary is always encodable");
-    postcard::to_extend(&object.detail, bytes).expect("a detail is always encodable").into()
+    let bytes = postcard::serialize_with_flavor(&leaving, bytes).expect("two numbers are always encodable");
+    let bytes = postcard::serialize_with_flavor(&object.summary, bytes).expect("a summary is always encodable");
+    postcard::serialize_with_flavor(&object.detail, bytes).expect("a detail is always encodable").into()
 }
 
 pub fn decode_deleted(bytes: &[u8]) -> Result<(DeletionRecord, Object), RecordDecodeError> {

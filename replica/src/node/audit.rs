@@ -7,12 +7,13 @@ use futures::future::BoxFuture;
 use holdfast_wire::erasure::ShardCoding;
 use holdfast_wire::id::{BlobId, ClusterId, GroupId, NodeId};
 use holdfast_wire::placement::HashRange;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::AppendEntriesRequest;
 
 use super::Node;
 use crate::custody::pending;
 use crate::index::{ActiveSplit, BlobRow, IndexError};
 use crate::position::{Ballot, Position};
+use crate::protocol::Appended;
 use crate::raft::types::{MemberSets, log_id, vote};
 
 /// The number of rows read per batch.
@@ -110,7 +111,7 @@ impl Node {
                 entries: Vec::new(),
                 leader_commit: None,
             };
-            matches!(group.append(request).await, Ok(AppendEntriesResponse::Success)).then_some(previous)
+            matches!(group.append(request).await, Ok(Appended::Success)).then_some(previous)
         })
     }
 

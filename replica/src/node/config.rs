@@ -13,7 +13,7 @@ use super::faults::FaultInjector;
 use super::restore::RestoreConfig;
 use crate::custody::wanted::RepairLimits;
 use crate::file::{Files, NodeSpace};
-use crate::group::{Guards, Timings};
+use crate::group::Timings;
 use crate::log::LogOptions;
 use crate::plan::Cooldowns;
 use crate::watchdog::{DiskWatchdog, HUNG_AFTER};
@@ -57,8 +57,9 @@ pub struct NodeConfig {
     /// The replication factor: the number of voters that each group should have.
     pub replicas: u8,
     pub timings: Timings,
-    /// Enabled everywhere except in the tests that prove them.
-    pub guards: Guards,
+    /// A restarted member waits out the lease that it may have granted before it takes part. Without that, linearizable
+    /// reads can be stale if there are other nodes.
+    pub silence_after_restart: bool,
     /// The software version that the node reports.
     pub version: String,
     /// The commit that the program was built from, if that is known.
@@ -163,7 +164,7 @@ impl Default for NodeConfig {
             shards: 4,
             replicas: 3,
             timings: Timings::default(),
-            guards: Guards::default(),
+            silence_after_restart: true,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             commit: None,
             log: LogOptions::default(),

@@ -121,9 +121,9 @@ impl NodeIdentity {
     }
 
     fn encode(&self) -> Vec<u8> {
-        let mut bytes = postcard::to_extend(self, vec![VERSION]).expect("an identity is always encodable");
+        let mut bytes = postcard::serialize_with_flavor(self, vec![VERSION]).expect("an identity is always encodable");
         if !self.left.is_empty() {
-            bytes = postcard::to_extend(&self.left, bytes).expect("places are always encodable");
+            bytes = postcard::serialize_with_flavor(&self.left, bytes).expect("places are always encodable");
         }
         bytes.extend_from_slice(&xxh3_64(&bytes).to_le_bytes());
         bytes

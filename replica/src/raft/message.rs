@@ -3,10 +3,13 @@
 use bytes::{Bytes, BytesMut};
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{GroupId, NodeId};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse};
+use openraft::raft::{
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderRequest, VoteRequest, VoteResponse,
+};
 
-use super::types::{self, Types};
+use super::types::{self, Types, Vote};
 use crate::log::LogEntry;
+use crate::position::Position;
 use crate::protocol::{Append, Appended, LeadershipTransfer, VoteQuery, VoteReply};
 
 impl Append {
@@ -52,25 +55,30 @@ impl Append {
     }
 }
 
-impl From<AppendEntriesResponse<Types>> for Appended {
-    fn from(response: AppendEntriesResponse<Types>) -> Self {
-        match response {
-            AppendEntriesResponse::Success => Self::Success,
-            AppendEntriesResponse::PartialSuccess(upto) => Self::Partial(upto.as_ref().map(types::position)),
-            AppendEntriesResponse::Conflict => Self::Conflict,
-            AppendEntriesResponse::HigherVote(vote) => Self::HigherVote(types::ballot(&vote)),
+impl Appended {
+    /// Converts from openraft's response to a request whose log ends at `last`.
+    pub fn new(response: AppendResult<Types>, last: Option<Position>) -> Self {
+        match response.map(|accepted| accepted.as_ref().map(types::position)) {
+            Ok(accepted) if accepted == last => Self::Success,
+            Ok(accepted) => Self::Partial(accepted),
+            Err(AppendError::Conflict { log_id: _, hint: _ }) => Self::Conflict,
+            Err(AppendError::HigherVote(vote)) => Self::HigherVote(types::ballot(&vote)),
         }
     }
-}
 
-impl From<Appended> for AppendEntriesResponse<Types> {
-    fn from(appended: Appended) -> Self {
-        match appended {
-            Appended::Success => Self::Success,
-            Appended::Partial(upto) => Self::PartialSuccess(upto.map(types::log_id)),
-            Appended::Conflict => Self::Conflict,
-            Appended::HigherVote(ballot) => Self::HigherVote(types::vote(ballot)),
-        }
+    /// Converts to openraft's response to `request`.
+    pub fn response(self, request: &Append) -> Result<AppendResult<Types>, CallError> {
+        let last = request.entries.last().map(|(position, _)| *position).or(request.previous);
+        Ok(match self {
+            Self::Success => Ok(last.map(types::log_id)),
+            Self::Partial(accepted) => Ok(accepted.map(types::log_id)),
+            Self::Conflict => {
+                let reason = "a conflict was reported for an append without a preceding entry";
+                let previous = request.previous.ok_or_else(|| CallError::Malformed { reason: reason.to_owned() })?;
+                Err(AppendError::Conflict { log_id: types::log_id(previous), hint: None })
+            }
+            Self::HigherVote(ballot) => Err(AppendError::HigherVote(types::vote(ballot))),
+        })
     }
 }
 
@@ -82,14 +90,14 @@ impl VoteQuery {
             pre,
             ballot: types::ballot(&request.vote),
             last: request.last_log_id.as_ref().map(types::position),
-            transfer: request.leadership_transfer,
+            transfer: request.leadership_transfer_from.is_some(),
         }
     }
 
-    /// Converts to openraft's request.
-    pub fn request(&self) -> VoteRequest<Types> {
+    /// Converts to openraft's request, which overrides the lease that belongs to the receiver's vote `current`.
+    pub fn request(&self, current: Vote) -> VoteRequest<Types> {
         let mut request = VoteRequest::new(types::vote(self.ballot), self.last.map(types::log_id));
-        request.leadership_transfer = self.transfer;
+        request.leadership_transfer_from = Some(current);
         request
     }
 }

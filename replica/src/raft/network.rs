@@ -22,8 +22,8 @@ use openraft::alias::SnapshotOf;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
+    VoteResponse,
 };
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
@@ -204,7 +204,7 @@ impl RaftNetworkV2<Types> for MemberLink {
         &mut self,
         request: AppendEntriesRequest<Types>,
         _option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+    ) -> Result<AppendResult<Types>, RPCError<Types>> {
         let (head, payload) = Append::new(self.network.group, &request);
         if let Some(committed) = &head.committed {
             self.network.commits.announce(committed.index);
@@ -214,14 +214,14 @@ impl RaftNetworkV2<Types> for MemberLink {
         } else {
             self.send_entries(&head, payload).await
         };
-        appended.map(Into::into).map_err(rpc_error)
+        appended.and_then(|appended| appended.response(&head)).map_err(rpc_error)
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         requests: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<Types>, RPCError<Types>>>, RPCError<Types>>>
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult<Types>, RPCError<Types>>>, RPCError<Types>>>
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + Send + Unpin + 'static,
     {

@@ -70,7 +70,7 @@ pub struct MemberSets {
 
 impl MemberSets {
     pub fn encode(&self) -> Bytes {
-        postcard::to_allocvec(self).expect("a membership is always encodable").into()
+        postcard::to_vec(self).expect("a membership is always encodable").into()
     }
 
     /// Decodes a membership. Empty input is the empty membership.

@@ -27,12 +27,12 @@ use crate::erasure::recode::confirm;
 use crate::erasure::{assemble, restore};
 use crate::index::command::CommandOutcome;
 use crate::protocol::{
-    ABORT_BATCH, ADDRESS, APPEND, APPEND_PROGRESS, AUDIT_FIND, AUDIT_PUBLISH, Append, Appended, BALANCE, BLOB_LOSS,
-    BlobQuery, CHECK_FILES, CONFIRM_COPIES, DISK_TEST, ECHO, EXAMINE, FENCE, FIGURES, FORMAT_REPORT, GATEWAY_WORKERS,
-    HOLDS, HOLDS_FORM, HOLDS_SHARE, INTACT, INTACT_FORM, INVENTORY, KEYS_FIND, KEYS_PUBLISH, LEASE, LINK_TEST, MARKS,
-    MIDDLE, NEXT_NODE_ID, PLACE, PREPARED, PROBE, PULL, PURGED, RECLAIM, REPORT, RESTORE, ROUND, RoundRequest,
-    RoundResponse, SCRUB, SCRUB_LOST, SCRUB_UNREADABLE, SHARD, SIGN_IN, SNAPSHOT, SPLIT, SPLIT_CANCELLED, ShardCommand,
-    TRAFFIC_FIND, TRAFFIC_PUBLISH, TRANSFER, VERIFY, VOTE, WORKERS,
+    ABORT_BATCH, ADDRESS, APPEND, APPEND_PROGRESS, AUDIT_FIND, AUDIT_PUBLISH, Append, BALANCE, BLOB_LOSS, BlobQuery,
+    CHECK_FILES, CONFIRM_COPIES, DISK_TEST, ECHO, EXAMINE, FENCE, FIGURES, FORMAT_REPORT, GATEWAY_WORKERS, HOLDS,
+    HOLDS_FORM, HOLDS_SHARE, INTACT, INTACT_FORM, INVENTORY, KEYS_FIND, KEYS_PUBLISH, LEASE, LINK_TEST, MARKS, MIDDLE,
+    NEXT_NODE_ID, PLACE, PREPARED, PROBE, PULL, PURGED, RECLAIM, REPORT, RESTORE, ROUND, RoundRequest, RoundResponse,
+    SCRUB, SCRUB_LOST, SCRUB_UNREADABLE, SHARD, SIGN_IN, SNAPSHOT, SPLIT, SPLIT_CANCELLED, ShardCommand, TRAFFIC_FIND,
+    TRAFFIC_PUBLISH, TRANSFER, VERIFY, VOTE, WORKERS,
 };
 use crate::task::slow_node::{disk_test, link_test};
 
@@ -254,7 +254,7 @@ async fn append(handler: Arc<Handler>, head: Bytes, payload: Body) -> PeerRespon
         Err(error) => return Err(error),
     };
     let answer = group.append(request).await?;
-    Ok((encode(&Appended::from(answer)), Body::empty()))
+    Ok((encode(&answer), Body::empty()))
 }
 
 async fn round(handler: Arc<Handler>, ask: RoundRequest) -> Result<Vec<RoundResponse>, CallError> {

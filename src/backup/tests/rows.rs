@@ -17,7 +17,7 @@ pub const FORMAT_TABLE: u8 = 0x0f;
 const BLOB_TABLE: u8 = 0x20;
 
 pub fn row(key: &[u8], record: &impl Serialize) -> Vec<u8> {
-    let value = postcard::to_extend(record, vec![VERSION]).unwrap();
+    let value = postcard::serialize_with_flavor(record, vec![VERSION]).unwrap();
     let mut row = vec![RECORD_SPACE];
     row.put_u32_le(key.len() as u32);
     row.put_u32_le(value.len() as u32);

@@ -10,7 +10,6 @@ use std::sync::Arc;
 use holdfast_gateway_store::outbound::proxy::ProxySettings;
 use holdfast_logging::AuditLog;
 use holdfast_replica::file::{Files, RealFiles};
-use holdfast_replica::group::Guards;
 use holdfast_replica::node::NodeConfig;
 use holdfast_wire::seam::{Random, Seams};
 
@@ -90,8 +89,7 @@ pub async fn plan(
     if config.cluster_secret.reveal().is_empty() {
         config.cluster_secret = directory::cluster_secret(files, &config.data, random)?;
         // No other node knows this secret, so there is no leader to which this node could have granted a lease.
-        let guards = Guards { silence_after_restart: false, ..Guards::default() };
-        node = NodeConfig { guards, secret: config.shared_secret(), ..node };
+        node = NodeConfig { silence_after_restart: false, secret: config.shared_secret(), ..node };
     }
     Ok(ProcessPlan { config, nodes: vec![node], machine: None, sockets, tls })
 }

@@ -113,7 +113,7 @@ impl Run for ClusterCommand {
         self.api.run(async |api| match self.action {
             ClusterAction::Status { json } => {
                 let status: ClusterStatus = api.client.get("/v1/cluster?clusters=true&feeds=true").await?;
-                api.output.or_json(json).print(&status, report::text)?;
+                api.output.or_json(json).write(&status, report::text)?;
                 Ok(report::exit_code(status.health))
             }
             ClusterAction::Erasure { state, yes, json, allow_shared_zones } => {

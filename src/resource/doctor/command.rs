@@ -31,7 +31,7 @@ impl Run for DoctorCommand {
         let seams = Seams::real();
         on_one_thread(async {
             let checks = super::examine(&config, Arc::new(RealFiles), seams.net.clone(), seams.clock.clone()).await;
-            self.output.print(&checks, |checks| super::text(checks))?;
+            self.output.write(&checks, |checks| super::text(checks))?;
             let any_failed = checks.iter().any(|check| check.status == CheckStatus::Fail);
             Ok(if any_failed { ExitCode::from(FAILED) } else { ExitCode::SUCCESS })
         })

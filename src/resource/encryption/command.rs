@@ -88,7 +88,7 @@ impl Run for EncryptionCommand {
             let failure = match action {
                 EncryptionAction::Status { name, wait, keys } => {
                     let status = status(&api.client, name.as_deref(), wait, keys.into_iter().collect()).await?;
-                    output.print(&status, status_text)?;
+                    output.write(&status, status_text)?;
                     let lacks_keys =
                         "keys are missing or wrong (docs/runbooks.md, \"Objects or secrets cannot be decrypted\")";
                     status_failure(&status)
@@ -96,7 +96,7 @@ impl Run for EncryptionCommand {
                 }
                 EncryptionAction::Rewrap(arguments) => {
                     let report = rewrap(&api.client, arguments, output.is_json()).await?;
-                    output.print(&report, RewrapReport::text)?;
+                    output.write(&report, RewrapReport::text)?;
                     report.failure()
                 }
             };

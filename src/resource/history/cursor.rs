@@ -59,7 +59,7 @@ impl RewindCursor {
     }
 
     pub fn encode(&self) -> String {
-        URL_SAFE_NO_PAD.encode(postcard::to_stdvec(self).expect("a cursor is always encodable"))
+        URL_SAFE_NO_PAD.encode(postcard::to_vec(self).expect("a cursor is always encodable"))
     }
 
     pub fn decode(text: &str) -> Option<Self> {

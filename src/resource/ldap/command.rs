@@ -53,20 +53,20 @@ impl Run for LdapCommand {
 async fn check(api: &ApiConnection, name: &str) -> Result<bool, CommandError> {
     let (_, chunks) = api.client.stream(&format!("/v1/ldap/users/{}", encode(name))).await?;
     let check: CheckView = done(slow_json::read(&api.client, chunks).await?)?;
-    api.output.print(&check, check_text)?;
+    api.output.write(&check, check_text)?;
     Ok(check.refusal.is_none())
 }
 
 async fn status(api: &ApiConnection) -> Result<bool, CommandError> {
     let status: LdapStatus = api.client.get("/v1/ldap").await?;
-    api.output.print(&status, status_text)?;
+    api.output.write(&status, status_text)?;
     Ok(status.error.is_none() && !status.stale)
 }
 
 async fn sync(api: &ApiConnection, force: bool) -> Result<bool, CommandError> {
     let chunks = api.client.request_stream("/v1/ldap/sync", &LdapSyncRequest { force }).await?;
     let report: SyncView = done(slow_json::read(&api.client, chunks).await?)?;
-    api.output.print(&report, sync_text)?;
+    api.output.write(&report, sync_text)?;
     Ok(report.unconfirmed.is_empty() && report.unconfirmed_groups.is_empty())
 }
 

@@ -104,7 +104,7 @@ impl Run for MigrateCommand {
             let migration = StoreMigration { remote, owner, kms_keys, dry_run, finish, wait: !no_wait };
             return api.run(async |ApiConnection { client, output }| {
                 let report = migration.run(client).await?;
-                output.print(&report, |report| report.text())?;
+                output.write(&report, |report| report.text())?;
                 report.failure().map_or(Ok(ExitCode::SUCCESS), |reason| Err(failed(reason)))
             });
         }
@@ -136,7 +136,7 @@ impl Run for MigrateCommand {
                 let watched = watch(client, &path, aborting, view).await;
                 view = watched.map_err(|error| failed(format!("{error}; the migration continues")))?;
             }
-            output.print(&view, report)?;
+            output.write(&view, report)?;
             failure(aborting, &view).filter(|_| wait).map_or(Ok(ExitCode::SUCCESS), |reason| Err(failed(reason)))
         })
     }

@@ -89,7 +89,7 @@ async fn check(api: &ApiConnection, accept: bool) -> CommandResult {
         true => api.client.raw(Method::POST, "/v1/policy-check/accept", Vec::new()).await?,
         false => api.client.get_pages("/v1/policy-check").await?,
     };
-    api.output.print(&found, findings)?;
+    api.output.write(&found, findings)?;
     match list(&found).iter().all(|finding| finding["accepted"] == true) {
         true => Ok(ExitCode::SUCCESS),
         false => Err(failed("change these statements, or keep them with `holdfast policy check --accept`")),

@@ -13,8 +13,9 @@ pub fn find() -> Result<PathBuf, NoBinary> {
         return if path.is_file() { Ok(path) } else { Err(NoBinary(path)) };
     }
     let own = std::env::current_exe().unwrap_or_default();
-    let dir = own.parent().unwrap_or(Path::new("."));
-    let dir = if dir.ends_with("deps") || dir.ends_with("examples") { dir.parent().unwrap_or(dir) } else { dir };
+    // Cargo keeps tests in `PROFILE/build/PACKAGE/HASH/out`, and examples in `PROFILE/examples`.
+    let below_profile = own.ancestors().find(|dir| dir.ends_with("build") || dir.ends_with("examples"));
+    let dir = below_profile.unwrap_or(&own).parent().unwrap_or(Path::new("."));
     let path = dir.join("holdfast");
     if path.is_file() { Ok(path) } else { Err(NoBinary(path)) }
 }

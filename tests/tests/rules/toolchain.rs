@@ -32,7 +32,7 @@ fn the_newest_installed_release_is_used_and_named() {
 
 #[test]
 fn an_older_compiler_is_refused_with_the_required_version() {
-    let done = choose(&format!("1.94.1 {OLDEST}-beta.1"), &[]);
+    let done = choose(&format!("1.99.1 {OLDEST}-beta.1"), &[]);
 
     assert!(!done.status.success() && done.stdout.is_empty(), "{done:?}");
     assert!(String::from_utf8_lossy(&done.stderr).contains(&format!("requires Rust {OLDEST}")), "{done:?}");

@@ -135,15 +135,15 @@ mod tests {
         for actor in [None, Some(Arc::new(Actor { principal: "ann".to_owned(), ..Actor::default() }))] {
             let (id, key) = (ChangeId { index: 31, number: 2 }, "k".parse::<ObjectKey>().unwrap());
             let released = (id, ChangeKind::Put, Era(1), 5u64, key, Some(VersionId::Null), 3u64, "e", actor.clone());
-            let bytes = postcard::to_stdvec(&released).unwrap();
+            let bytes = postcard::to_vec(&released).unwrap();
             let change: Change = postcard::from_bytes(&bytes).unwrap();
             assert_eq!((&change.actor, change.sequencer().as_str()), (&actor, "001000000000001F0002"));
-            assert_eq!(postcard::to_stdvec(&change).unwrap(), bytes);
+            assert_eq!(postcard::to_vec(&change).unwrap(), bytes);
 
             let sequence = Some(Sequence { era: Era(2), position: 0xABC });
             let extension = Some(Arc::new(ChangeExtension { sequence, metadata: Some(ChangeMetadata::default()) }));
             let page = vec![Change { extension, ..change.clone() }, change];
-            assert_eq!(postcard::from_bytes::<Vec<Change>>(&postcard::to_stdvec(&page).unwrap()).unwrap(), page);
+            assert_eq!(postcard::from_bytes::<Vec<Change>>(&postcard::to_vec(&page).unwrap()).unwrap(), page);
             assert_eq!(page[0].sequencer(), "0020000000000ABC0002");
         }
     }

@@ -70,7 +70,7 @@ impl Entity for AccessKey {
 }
 
 pub(super) fn digest(value: &impl Serialize) -> u128 {
-    xxh3_128(&postcard::to_allocvec(value).expect("identities are always encodable"))
+    xxh3_128(&postcard::to_vec(value).expect("identities are always encodable"))
 }
 
 /// Entities by name. It is read as a [`NameMap`], and encoded like a `BTreeMap`.

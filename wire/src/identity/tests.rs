@@ -82,7 +82,7 @@ impl ReleasedIdentities {
     }
 
     fn decoded(&self) -> Identities {
-        postcard::from_bytes(&postcard::to_allocvec(self).unwrap()).unwrap()
+        postcard::from_bytes(&postcard::to_vec(self).unwrap()).unwrap()
     }
 }
 
@@ -126,7 +126,7 @@ proptest! {
             assert_eq!(next.stamp() == now.stamp(), next == now);
             copies.push(released.decoded());
             (now, released) = (next, expected);
-            assert_eq!(postcard::to_allocvec(&now).unwrap(), postcard::to_allocvec(&released).unwrap());
+            assert_eq!(postcard::to_vec(&now).unwrap(), postcard::to_vec(&released).unwrap());
             assert_eq!(now.stamp(), released.decoded().stamp());
             assert_indexes_match_a_scan(&now);
         }

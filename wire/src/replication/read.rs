@@ -90,7 +90,7 @@ impl Object {
 
     /// A hash of the [portable](Self::portable) record, which includes tags, locks and the ACL.
     pub fn digest(&self) -> u64 {
-        xxh3_64(&postcard::to_stdvec(&self.portable()).expect("a record is always encodable"))
+        xxh3_64(&postcard::to_vec(&self.portable()).expect("a record is always encodable"))
     }
 
     /// The size of the stored data in bytes, as the record without its pieces implies it.

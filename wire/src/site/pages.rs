@@ -105,6 +105,6 @@ impl PageBudget {
 
     pub fn spend(&mut self, entry: &impl Serialize) {
         self.buckets += 1;
-        self.bytes += postcard::to_stdvec(entry).expect("a bucket is always encodable").len();
+        self.bytes += postcard::to_vec(entry).expect("a bucket is always encodable").len();
     }
 }

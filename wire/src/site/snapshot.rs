@@ -105,7 +105,7 @@ impl SiteBucket {
     pub fn digest_of(bucket: &Bucket) -> Option<u64> {
         let origin = SiteMember::of(bucket)?.origin;
         let settings = (&bucket.name, origin, AccessSettings::of(bucket), SharedSettings::of(bucket));
-        Some(xxh3_64(&postcard::to_stdvec(&settings).expect("settings are always encodable")))
+        Some(xxh3_64(&postcard::to_vec(&settings).expect("settings are always encodable")))
     }
 
     fn of(bucket: &Bucket, member: SiteMember) -> Self {

@@ -20,6 +20,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures::StreamExt;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use std::convert::Infallible;
 
 use crate::error::CallError;
 use crate::service::Body;
@@ -81,13 +82,15 @@ struct HeadBuffer(Vec<u8>);
 
 impl postcard::ser_flavors::Flavor for HeadBuffer {
     type Output = Bytes;
+    type PushError = Infallible;
+    type FinalizeError = Infallible;
 
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+    fn try_push(&mut self, byte: u8) -> Result<(), Infallible> {
         self.0.push(byte);
         Ok(())
     }
 
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+    fn try_extend(&mut self, bytes: &[u8]) -> Result<(), Infallible> {
         if bytes.len() > HEAD_ROOM {
             self.0.reserve(bytes.len() + HEAD_ROOM);
         }
@@ -95,14 +98,14 @@ impl postcard::ser_flavors::Flavor for HeadBuffer {
         Ok(())
     }
 
-    fn finalize(self) -> postcard::Result<Bytes> {
+    fn finalize(self) -> Result<Bytes, Infallible> {
         Ok(self.0.into())
     }
 }
 
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CallError> {
     postcard::from_bytes(bytes)
-        .map_err(|error| CallError::Malformed { reason: format!("cannot decode the message head: {error}") })
+        .map_err(|error| CallError::Malformed { reason: format!("cannot decode the message head: {error:?}") })
 }
 
 /// Head and payload as one body.

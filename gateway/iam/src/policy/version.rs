@@ -2,6 +2,8 @@
 //! its local one, and MinIO accepts a UUID in several spellings.
 
 use holdfast_wire::migration::{VERSIONS_MAX, ingested_seq, seq_of};
+use uuid::Uuid;
+use uuid::fmt::Simple;
 
 use super::condition::{Condition, ConditionCheck, ConditionFacts, ValueTest};
 
@@ -53,10 +55,8 @@ fn canonical(id: &str) -> String {
     };
     let digits: String =
         bare.iter().filter(|byte| **byte != b'-').map(|byte| char::from(byte.to_ascii_lowercase())).collect();
-    if digits.len() != 32 || !digits.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-        return id.to_owned();
-    }
-    [0..8, 8..12, 12..16, 16..20, 20..32].map(|range| &digits[range]).join("-")
+    let uuid = Uuid::try_parse(&digits).ok().filter(|_| digits.len() == Simple::LENGTH);
+    uuid.map_or_else(|| id.to_owned(), |uuid| uuid.to_string())
 }
 
 #[cfg(test)]

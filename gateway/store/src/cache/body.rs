@@ -58,7 +58,7 @@ pub struct Block {
 impl CacheableBody {
     /// Creates the body with this identity and a length of `len` bytes.
     pub fn new(identity: &BodyIdentity<'_>, len: u64) -> Self {
-        let encoded = postcard::to_stdvec(&(identity, len)).expect("plain data is always serializable");
+        let encoded = postcard::to_vec(&(identity, len)).expect("plain data is always serializable");
         Self { id: Sha256::digest(encoded).into(), len }
     }
 

@@ -38,7 +38,7 @@ impl ProxySettings {
     /// Returns the network on top of which TLS connections are made.
     pub fn tunnel(&self, net: Arc<dyn Net>) -> Arc<dyn Net> {
         let Some(url) = &self.url else { return net };
-        Arc::new(ProxyNet { inner: net, matcher: Matcher::builder().https(url).no(&self.bypass).build() })
+        Arc::new(ProxyNet { inner: net, matcher: Matcher::builder().https(url).no(&self.bypass).build_lossy() })
     }
 }
 

@@ -72,7 +72,8 @@ impl Cursor {
     }
 
     pub fn encode(&self) -> String {
-        let mut bytes = postcard::to_extend(self, vec![VERSION]).expect("a cursor consists of integers and a string");
+        let mut bytes =
+            postcard::serialize_with_flavor(self, vec![VERSION]).expect("a cursor consists of integers and a string");
         bytes.extend(xxh3_64(&bytes).to_le_bytes());
         URL_SAFE_NO_PAD.encode(bytes)
     }

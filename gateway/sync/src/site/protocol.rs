@@ -164,7 +164,9 @@ pub enum InvalidSiteMessage {
 }
 
 pub fn encode(message: &impl Serialize) -> Bytes {
-    postcard::to_extend(message, [MAGIC, &[VERSION][..]].concat()).expect("a message is always encodable").into()
+    postcard::serialize_with_flavor(message, [MAGIC, &[VERSION][..]].concat())
+        .expect("a message is always encodable")
+        .into()
 }
 
 pub fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, InvalidSiteMessage> {

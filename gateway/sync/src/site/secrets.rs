@@ -39,7 +39,7 @@ impl PlainSnapshot {
     /// A hash of the identities with their secrets, which is the same at two sites that agree on them.
     pub fn identities_digest(&self) -> [u8; 32] {
         let Identities { version: _, users, groups, roles, policies, keys } = &self.0.identities;
-        let encoded = postcard::to_stdvec(&(users, groups, roles, policies, keys));
+        let encoded = postcard::to_vec(&(users, groups, roles, policies, keys));
         let encoded = Zeroizing::new(encoded.expect("identities are always encodable"));
         Sha256::digest(encoded.as_slice()).into()
     }

@@ -63,14 +63,14 @@ impl KeySpace {
 }
 
 /// A key for a lookup. One of a usual length needs no allocation.
-pub type KeyBuffer = SmallVec<[u8; 128]>;
+pub type KeyBuffer = SmallVec<u8, 128>;
 
 /// The key that consists of `prefix` and `suffix`.
 #[inline]
 pub fn joined(prefix: &[u8], suffix: &[u8]) -> KeyBuffer {
     let mut key = KeyBuffer::with_capacity(prefix.len() + suffix.len());
-    key.extend_from_slice(prefix);
-    key.extend_from_slice(suffix);
+    key.extend_from_slice_copy(prefix);
+    key.extend_from_slice_copy(suffix);
     key
 }
 

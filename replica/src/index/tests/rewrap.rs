@@ -135,7 +135,7 @@ fn hex(bytes: &[u8]) -> String {
 
 #[test]
 fn seals_and_their_commands_keep_their_bytes() {
-    let bytes = |seal: Encryption| hex(&postcard::to_stdvec(&seal).unwrap());
+    let bytes = |seal: Encryption| hex(&postcard::to_vec(&seal).unwrap());
     assert_eq!(bytes(ring("r", 7)), "000172010709");
     let expected = ["02016b020163010709", "0301016901016101620101016b020163010709", "03000000000172010709"];
     assert_eq!(kms_seals().map(bytes), expected);

@@ -16,7 +16,7 @@ use super::hosted::HostedGroups;
 use crate::custody::missed_split::awaited_shards;
 use crate::file::{Files, Lane};
 use crate::format::Format;
-use crate::group::{GroupParts, Guards, RaftGroup, ReadRounds, Timings};
+use crate::group::{GroupParts, RaftGroup, ReadRounds, Timings};
 use crate::index::{Effects, Index};
 use crate::node::{NodeConfig, NodeIdentity};
 use crate::raft::read_ahead::{NODE_THREADS, ReadAhead};
@@ -33,7 +33,6 @@ pub(super) struct GroupStarter {
     layout: watch::Receiver<Arc<Layout>>,
     timings: Timings,
     undelete: Duration,
-    guards: Guards,
     rounds: ReadRounds,
     heartbeat_client: Client,
     /// Reads the log for followers that are far behind.
@@ -82,7 +81,6 @@ impl GroupStarter {
             layout: member.watch_layout(),
             timings,
             undelete: config.undelete,
-            guards: config.guards,
             rounds: ReadRounds::new(
                 member.id(),
                 member.client().clone(),
@@ -161,7 +159,6 @@ impl GroupStarter {
             rounds: self.rounds.clone(),
             clock: member.clock(),
             timings: self.timings,
-            guards: self.guards,
             log_reads: self.log_reads.clone(),
             index_syncs: self.index_syncs.clone(),
             apply_times: self.apply_times.clone(),
@@ -180,9 +177,7 @@ impl GroupStarter {
         let token = hosted.stop.child_token();
         hosted.group_tasks.lock().insert(id, token.clone());
         let (health, watched) = (hosted.health.clone(), group.clone());
-        hosted.spawn(&token, async move { health.fail(watched.failed().await) });
-        let (health, watched) = (hosted.health.clone(), group.clone());
-        hosted.spawn(&token, async move { watched.role_changes(|| health.notify_peers()).await });
+        hosted.spawn(&token, async move { health.fail(watched.supervise(|| health.notify_peers()).await) });
         let timed = group.clone();
         hosted.spawn(&token, async move { timed.timers().run().await });
         if past.is_some() {

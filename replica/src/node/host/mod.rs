@@ -223,7 +223,7 @@ impl Host {
         // A restarted member may have granted a lease that it has forgotten, so it stays silent until that has expired.
         let silence = sleep(self.config.timings.silence());
         let opened = hosted.open_indexes();
-        if !hosted.log.groups().is_empty() && self.config.guards.silence_after_restart {
+        if !hosted.log.groups().is_empty() && self.config.silence_after_restart {
             silence.await;
         }
         let (identity, data) = (self.identity.clone(), self.config.data.clone());

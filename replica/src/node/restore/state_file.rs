@@ -14,7 +14,7 @@ const VERSION: u8 = 1;
 
 /// Replaces the file atomically and durably.
 pub fn save<T: Serialize>(files: &dyn Files, path: &Path, record: &T) -> Result<(), RestoreError> {
-    let mut bytes = postcard::to_extend(record, vec![VERSION]).expect("a record is always encodable");
+    let mut bytes = postcard::serialize_with_flavor(record, vec![VERSION]).expect("a record is always encodable");
     bytes.extend_from_slice(&xxh3_64(&bytes).to_le_bytes());
     file::replace(files, path, &bytes).map_err(RestoreError::at(path))
 }

@@ -35,9 +35,8 @@ async fn what_is_gone_is_kept_until_its_time_is_over_and_then_its_bytes_go_every
     let used = |at: usize| cluster.disks[at].used();
     let before: Vec<u64> = (0..3).map(used).collect();
     // Its time is over, as the leader's collector would say.
-    for at in 0..3 {
-        let Ok(member) = cluster.nodes[at].as_ref().expect("it runs").inner.host().and_then(|host| host.group(group))
-        else {
+    for node in &cluster.nodes {
+        let Ok(member) = node.as_ref().expect("it runs").inner.host().and_then(|host| host.group(group)) else {
             continue;
         };
         if member.leads() {

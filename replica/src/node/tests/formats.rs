@@ -219,6 +219,7 @@ async fn a_split_and_a_node_that_was_down_follow_a_finalization_whose_leader_die
     let split = |at| cluster.host(at).groups().len() == 4;
     cluster.until("the split has ended", || (0..3).all(split)).await;
     cluster.until_all_have_format(NEWEST).await;
+    cluster.until_reached(leader).await;
     for number in 0..24 {
         let found = cluster.get(leader, bucket.id, &format!("d{number}/k"), ReadMode::Strong).await.unwrap();
         assert_eq!(found.as_deref(), Some(&b"x"[..]));

@@ -110,7 +110,7 @@ async fn a_forgotten_vote_is_enough_to_be_refused() {
     let root = cluster.host(2).group(GroupId::ROOT).unwrap();
     let ballot = Ballot { term: 50, node: holdfast_wire::id::NodeId(1), committed: false };
     let ask = VoteQuery { group: GroupId::ROOT, pre: false, ballot, last: root.log().state().last, transfer: true };
-    assert!(root.raft().vote(ask.request()).await.unwrap().vote_granted);
+    assert!(root.vote(ask).await.unwrap().granted);
     drop(root);
     cluster.net.heal(&name(1), &name(2));
     sleep(Duration::from_secs(2)).await;

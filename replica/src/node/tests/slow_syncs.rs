@@ -183,7 +183,7 @@ impl LoneFollower {
         };
         let began = Instant::now();
         let response = self.group.append(request).await.unwrap();
-        (response.into(), began.elapsed() >= SECOND)
+        (response, began.elapsed() >= SECOND)
     }
 }
 

@@ -95,6 +95,11 @@ impl Cluster {
         self.until("the map shows the new shard", || self.running().all(shows)).await;
     }
 
+    /// A member that splits late refuses reads until the new shard's elected leader has reached it.
+    pub(super) async fn until_reached(&self, at: usize) {
+        self.until("all leaders reach it", || self.host(at).groups().iter().all(|group| group.is_reached())).await;
+    }
+
     /// This node comes to have both halves, with everything in them.
     async fn has_both(&self, at: usize, bucket: &Bucket, voters: usize) {
         self.shown().await;
@@ -102,6 +107,7 @@ impl Cluster {
         self.whole_again(voters).await;
         let whole = |node: &Node| node.statuses().iter().all(|status| status.whole_to >= status.applied);
         self.until("no blob is missing", || self.running().all(whole)).await;
+        self.until_reached(at).await;
         for key in (0..OBJECTS).map(key) {
             assert_eq!(self.get(at, bucket.id, &key, ReadMode::Strong).await, Ok(Some(key.into())));
         }

@@ -152,7 +152,7 @@ impl OrphanCollector {
             return;
         }
         self.state.saved_at = Some(Instant::now());
-        let bytes = postcard::to_extend(&checkpoint, vec![VERSION]).expect("a vector takes any record");
+        let bytes = postcard::serialize_with_flavor(&checkpoint, vec![VERSION]).expect("a vector takes any record");
         let (files, path) = (self.files.clone(), self.path.clone());
         match self.lane.run(move || file::replace(&*files, &path, &bytes)).await {
             Ok(()) => self.state.saved = Some(checkpoint),

@@ -85,7 +85,7 @@ const VERSION: u8 = 2;
 
 impl ScrubCheckpoint {
     pub fn encode(&self) -> Vec<u8> {
-        postcard::to_extend(self, vec![VERSION]).expect("numbers are always encodable")
+        postcard::serialize_with_flavor(self, vec![VERSION]).expect("numbers are always encodable")
     }
 
     pub fn decode(bytes: &[u8]) -> Option<Self> {
@@ -108,7 +108,7 @@ mod tests {
     fn groups_that_take_turns_have_the_file_of_the_previous_release() {
         let running = Some(ScrubReport { blobs: 400, ..ScrubReport::default() });
         let fields = (running, None::<ScrubReport>, Some((GroupId(2), BlobId(9))));
-        let previous = postcard::to_extend(&fields, vec![2_u8]).unwrap();
+        let previous = postcard::serialize_with_flavor(&fields, vec![2_u8]).unwrap();
 
         let mut checkpoint = ScrubCheckpoint { running, ..ScrubCheckpoint::default() };
         checkpoint.cursor.advance(GroupId(2), BlobId(9), false);

@@ -7,7 +7,7 @@ use holdfast_replica::file::RealFiles;
 use holdfast_replica::watchdog::{DiskWatchdog, HUNG_AFTER, WatchedDisk};
 
 use super::link::Reporter;
-use crate::command::{AnyError, FAILED, print_error};
+use crate::command::{AnyError, FAILED, write_error};
 use crate::process::machine::message::{Assignment, Report};
 
 /// Probes the working directory and `disks-metadata` once. A later test write that fails ends the process.
@@ -26,7 +26,7 @@ pub fn start(reporter: Reporter, assignment: &Assignment) -> Result<Arc<DiskWatc
 
     watchdog.run_on_thread(move |watchdog| {
         if let Some(reason) = watchdog.failure() {
-            print_error(FAILED, &reason);
+            write_error(&reason);
             std::process::exit(FAILED.into());
         }
         reporter.send(&watchdog.hang().map_or(Report::Responsive, Report::Hung));

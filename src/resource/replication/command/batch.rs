@@ -11,7 +11,7 @@ use crate::cluster::status::replication::ReplicationStatus;
 use crate::command::api::encode;
 use crate::command::output::OutputArgs;
 use crate::command::print::Stream::Stdout;
-use crate::command::{CommandError, CommandResult, FAILED, failed, print_error};
+use crate::command::{CommandError, CommandResult, FAILED, failed, write_error};
 use crate::text::printable;
 
 /// The number of buckets that are worked on at once. Each takes one of the admin listener's 64 connections.
@@ -74,13 +74,13 @@ pub async fn each(
             Stdout.lines(&report.text);
         }
         if let Some(error) = &report.error {
-            print_error(FAILED, &format!("{}: {error}", report.bucket));
+            write_error(&format!("{}: {error}", report.bucket));
         }
         reports.push(report);
     }
     reports.sort_by(|a, b| a.bucket.cmp(&b.bucket));
     let none = if reports.is_empty() { "The command applies to no bucket.\n" } else { "" };
-    output.print(&reports, |_| none.to_owned())?;
+    output.write(&reports, |_| none.to_owned())?;
     let failures = reports.iter().filter(|report| report.error.is_some());
     match (failures.map(|report| report.bucket.as_str()).collect::<Vec<_>>(), reports.len()) {
         (names, _) if names.is_empty() => Ok(ExitCode::SUCCESS),

@@ -29,7 +29,7 @@ impl CheckArgs {
         let request = SiteCheckRequest { sample: self.sample, all_keys: self.all_keys };
         let view: SiteCheckView =
             slow_json::read(client, client.request_stream("/v1/site/check", &request).await?).await?;
-        output.print(&view, text)?;
+        output.write(&view, text)?;
         match view.ready {
             true => Ok(ExitCode::SUCCESS),
             false => Err(failed(format!("a failover would not work now; problems found: {}", view.problems.len()))),

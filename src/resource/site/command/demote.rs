@@ -43,7 +43,7 @@ impl DemoteArgs {
         // After a broken connection the site may have rejoined, and then this list cannot be made again.
         versions.sort_by(|a, b| a.bucket.cmp(&b.bucket));
         let report = DemotionReport { versions, demotion: result.as_ref().ok().cloned() };
-        output.print(&report, |report| text(report, request.keep_in.as_deref()))?;
+        output.write(&report, |report| text(report, request.keep_in.as_deref()))?;
         refusal(&result?).map_or(Ok(ExitCode::SUCCESS), |refusal| Err(failed(refusal)))
     }
 }

@@ -113,7 +113,7 @@ async fn next_state(client: &AdminClient) -> String {
 
 /// Prints the result, which ends with `conclusion` if the request is in effect. Conflicts make the command fail.
 pub fn report(output: OutputArgs, view: &ScopeView, conclusion: &str) -> CommandResult {
-    output.print(view, |view| text(view, conclusion))?;
+    output.write(view, |view| text(view, conclusion))?;
     match view.outcome {
         ScopeResult::Refused => Err(failed("nothing was changed; resolve the conflicts and repeat the command")),
         _ => Ok(ExitCode::SUCCESS),

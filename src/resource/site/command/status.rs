@@ -39,7 +39,7 @@ impl StatusArgs {
                 sleep(POLL_INTERVAL).await;
                 continue;
             }
-            output.print(&site, |site| site.as_ref().map_or_else(|| NOT_PAIRED.to_owned(), text))?;
+            output.write(&site, |site| site.as_ref().map_or_else(|| NOT_PAIRED.to_owned(), text))?;
             return lacking.map_or(Ok(ExitCode::SUCCESS), |lacking| Err(failed(format!("timed out: {lacking}"))));
         }
     }

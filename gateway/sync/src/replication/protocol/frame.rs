@@ -60,7 +60,7 @@ pub struct OutgoingFrame {
 
 impl OutgoingFrame {
     pub fn new(request: &PartnerRequest, data_len: u64, data: ByteStream) -> Self {
-        let encoded = postcard::to_stdvec(request).expect("a request is always encodable");
+        let encoded = postcard::to_vec(request).expect("a request is always encodable");
         let mut head = BytesMut::with_capacity(PREFIX_LEN + encoded.len());
         head.put_slice(MAGIC);
         head.put_u8(VERSION);
@@ -178,7 +178,7 @@ impl FrameReader {
 }
 
 pub fn encode_response(response: &PartnerResponse) -> Bytes {
-    let encoded = postcard::to_stdvec(response).expect("a response is always encodable");
+    let encoded = postcard::to_vec(response).expect("a response is always encodable");
     [MAGIC, &[VERSION][..], &encoded[..]].concat().into()
 }
 

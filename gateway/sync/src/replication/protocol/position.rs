@@ -23,7 +23,7 @@ impl StepOrigin {
     }
 
     pub fn to_header(self) -> HeaderValue {
-        let bytes = postcard::to_stdvec(&self).expect("a position is always encodable");
+        let bytes = postcard::to_vec(&self).expect("a position is always encodable");
         HeaderValue::try_from(hex::encode(bytes)).expect("hexadecimal digits make a header")
     }
 }

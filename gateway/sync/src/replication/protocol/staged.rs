@@ -37,7 +37,7 @@ impl StagedVersion {
 
     /// The ID of the upload in the bucket `standby`.
     pub fn upload(&self, primary: SiteId, standby: BucketId) -> UploadId {
-        UploadId(xxh3_128(&postcard::to_stdvec(&(primary, standby, self)).expect("names are always encodable")))
+        UploadId(xxh3_128(&postcard::to_vec(&(primary, standby, self)).expect("names are always encodable")))
     }
 
     pub fn part_count(&self) -> u16 {
