@@ -328,15 +328,19 @@ impl RaftGroup {
     pub fn status(&self) -> GroupStatus {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
+        // openraft reports that a leader is deposed only after a sync.
+        let is_deposed = metrics.state == ServerState::Leader && self.timers.successor(ballot(&metrics.vote)).is_some();
+
         GroupStatus {
             group: self.id,
             role: match metrics.state {
+                ServerState::Leader if is_deposed => RaftRole::Follower,
                 ServerState::Leader => RaftRole::Leader,
                 ServerState::Candidate => RaftRole::Candidate,
                 ServerState::Follower => RaftRole::Follower,
                 ServerState::Learner | ServerState::Shutdown => RaftRole::Learner,
             },
-            leader: metrics.current_leader.map(NodeId),
+            leader: metrics.current_leader.filter(|_| !is_deposed).map(NodeId),
             term: metrics.current_term,
             voters: metrics.committed_membership_config.voter_ids().map(NodeId).collect(),
             last_log: metrics.last_log_index.unwrap_or(0),

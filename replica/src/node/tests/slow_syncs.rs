@@ -2,6 +2,7 @@
 
 use futures::future::join_all;
 use holdfast_wire::bucket::AckMode;
+use holdfast_wire::heartbeat::RaftRole;
 use holdfast_wire::id::NodeId;
 use openraft::raft::AppendEntriesRequest;
 use tokio::time::advance;
@@ -101,6 +102,7 @@ async fn a_transfer_reaches_its_target_and_waits_only_for_a_quorum_of_disks() {
         let began = Instant::now();
         let (_, moved) = tokio::join!(biased; commit(&leader), leader.transfer(to, began + SECOND));
         assert_eq!(moved, Ok(to), "{sync_ms:?}");
+        assert_eq!(leader.status().role, RaftRole::Follower, "{sync_ms:?}");
         assert_eq!(commit(&leader).await, Err(CallError::NotLeader { leader: Some(to) }));
         assert!(began.elapsed() < Duration::from_millis(100 + 8 * sync_ms[1]), "{:?}", began.elapsed());
         commit(&cluster.group(nodes[target]).unwrap()).await.unwrap();
