@@ -29,8 +29,10 @@ const NEWEST_FIRST_PER_REFUSED: u32 = 1;
 const NEWEST_FIRST_MAX: u32 = 256;
 /// Above this, far more writes leave the queue unserved than begin.
 const NEWEST_FIRST_FLOODED: u32 = NEWEST_FIRST_MAX / 2;
-/// In such a flood, a write that has waited this long is refused when its turn comes, unless it is a part.
-const FLOODED_WAIT_MAX: Duration = Duration::from_secs(10);
+/// While the newest are taken first, a write that has waited this long may be left over from an overload.
+const LEFT_OVER_AFTER: Duration = Duration::from_secs(10);
+/// It is only if a write has arrived this much later, so that the retries of a single burst are all served.
+const NEWER_BY: Duration = Duration::from_secs(5);
 
 /// Where an admitted write is counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,6 +78,7 @@ struct Account {
     served: u64,
     /// How many more writes are taken newest first.
     newest_first: u32,
+    last_arrival: Option<Instant>,
     begun: BegunParts,
 }
 
@@ -146,6 +149,7 @@ impl WriteQueue {
         if account.lines.is_empty() {
             account.served = account.served.max(self.served);
         }
+        account.last_arrival = Some(arrival.time);
         self.last_number += 1;
         self.waiting += 1;
 
@@ -202,10 +206,14 @@ impl WriteQueue {
         }
     }
 
-    /// Whether a write belongs to the backlog of a flood, which would keep the disks busy long after its end.
+    /// Whether a write belongs to the backlog of an overload, which would delay newer writes long after its end.
     fn is_left_over(&self, tenant: &str, arrival: &Arrival, now: Instant) -> bool {
-        let is_flooded = self.accounts.get(tenant).is_some_and(|account| account.newest_first > NEWEST_FIRST_FLOODED);
-        is_flooded && arrival.part.is_none() && now >= arrival.time + FLOODED_WAIT_MAX
+        // A retry may be its client's last attempt, so only a flood justifies its refusal.
+        let threshold = if arrival.is_retry { NEWEST_FIRST_FLOODED } else { 0 };
+        let overloaded = self.accounts.get(tenant).filter(|account| account.newest_first > threshold);
+
+        let delays_newer = overloaded.is_some_and(|account| account.last_arrival >= Some(arrival.time + NEWER_BY));
+        delays_newer && arrival.part.is_none() && now >= arrival.time + LEFT_OVER_AFTER
     }
 
     /// Refuses the last writes of the tenant that has most, until `limit` are left. A burst that only waits for the
