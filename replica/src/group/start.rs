@@ -27,7 +27,7 @@ use crate::peers::Peers;
 use crate::raft::arrivals::AppendArrivals;
 use crate::raft::commit_tracker::CommitTracker;
 use crate::raft::early::EarlyAcks;
-use crate::raft::log::LogStore;
+use crate::raft::log::{LogStore, READ_BYTES};
 use crate::raft::machine::{Machine, OnEffects, Raft};
 use crate::raft::network::GroupNetwork;
 use crate::raft::read_ahead::ReadAhead;
@@ -110,11 +110,11 @@ impl RaftGroup {
         }));
         let (applied_sender, applied) = watch::channel(0);
         let commits = Arc::new(CommitTracker::default());
+        let store = LogStore::new(group_log.clone(), commits.clone(), format.clone(), log_reads.clone());
         let machine = Machine::new(
+            store.clone(),
             read_ahead.clone(),
             applied_sender,
-            commits.clone(),
-            format.clone(),
             on_effects,
             index_syncs.clone(),
             apply_times,
@@ -128,7 +128,6 @@ impl RaftGroup {
             commits: commits.clone(),
             shown,
         };
-        let store = LogStore::new(group_log.clone(), commits.clone(), format.clone(), log_reads.clone());
         if let Some(past) = &past
             && group_log.ballot().is_none_or(|own| (own.term, own.node) < (past.ballot.term, past.ballot.node))
         {
@@ -187,12 +186,13 @@ impl RaftGroup {
 
 /// The shards that the unapplied entries of `log` split off.
 async fn stored_splits(log: &GroupLog, index: &Index, reads: &Lane) -> std::io::Result<Vec<GroupId>> {
-    let [from, to] = [index.applied().position, log.state().last].map(|at| at.map_or(0, |at| at.index + 1));
-    if from >= to {
-        return Ok(Vec::new());
+    let [mut from, to] = [index.applied().position, log.state().last].map(|at| at.map_or(0, |at| at.index + 1));
+    let mut children = Vec::new();
+    while from < to {
+        let log = log.clone();
+        let entries = reads.run(move || log.read(from, to, Some(READ_BYTES))).await?;
+        children.extend(entries.iter().filter_map(|entry| Envelope::split_child(&entry.payload)));
+        from = entries.last().map_or(to, |last| last.position.index + 1);
     }
-
-    let log = log.clone();
-    let entries = reads.run(move || log.read(from, to, None)).await?;
-    Ok(entries.iter().filter_map(|entry| Envelope::split_child(&entry.payload)).collect())
+    Ok(children)
 }

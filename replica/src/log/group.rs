@@ -150,6 +150,19 @@ impl GroupLog {
         })
     }
 
+    /// The positions of the existing entries of `from..to`. Fails if the group has been removed.
+    pub fn positions(&self, from: u64, to: u64) -> io::Result<Vec<Position>> {
+        let memory = self.group.memory.lock();
+        if memory.forgotten {
+            return Err(removed());
+        }
+
+        let position = |planned: PlannedRead| match planned {
+            PlannedRead::Cached(LogEntry { position, .. }) | PlannedRead::Stored(position, _) => position,
+        };
+        Ok(memory.plan(from, to, usize::MAX).into_iter().map(position).collect())
+    }
+
     /// Reads entries from `from` on from the device, bypassing all caches, up to `max_bytes` of payload but at least
     /// one. Returns `None` if there are none. Blocks, and fails like [`read`](Self::read).
     pub fn reread(&self, from: u64, max_bytes: usize) -> io::Result<Option<RereadEntries>> {

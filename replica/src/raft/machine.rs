@@ -1,9 +1,10 @@
 //! openraft's state machine over our [`Index`].
 
 use std::io;
+use std::pin::pin;
 use std::sync::Arc;
 
-use futures::{FutureExt, Stream, StreamExt};
+use futures::{FutureExt, Stream, StreamExt, TryStreamExt};
 use holdfast_wire::histogram::Histogram;
 use openraft::EntryPayload;
 use openraft::alias::{SnapshotMetaOf, SnapshotOf};
@@ -12,11 +13,10 @@ use tokio::sync::watch;
 use tokio::task::yield_now;
 use tokio::time::Instant;
 
-use super::commit_tracker::CommitTracker;
+use super::log::LogStore;
 use super::read_ahead::ReadAhead;
 use super::types::{self, LogId, MemberSets, StoredMembership, Types};
 use crate::file::{Lane, blocking};
-use crate::format::Format;
 use crate::index::command::Envelope;
 use crate::index::{Applied, CommittedEntry, Effects, Index, IndexError, IndexSnapshot, Installer, Lookup};
 
@@ -47,30 +47,27 @@ struct Window {
 /// One group's state machine.
 pub struct Machine {
     index: Index,
+    log: LogStore,
     read_ahead: Arc<ReadAhead>,
     applied: watch::Sender<u64>,
-    commits: Arc<CommitTracker>,
-    format: Arc<Format>,
     on_effects: OnEffects,
     syncs: Lane,
     apply_times: Arc<Histogram>,
 }
 
 impl Machine {
-    /// Creates the state machine over the index of `read_ahead`. `applied` follows the applied log index, and `commits`
-    /// is updated before it. The format version that snapshot rows require is reported to `format`.
-    /// Disk syncs run on `syncs`.
+    /// Creates the state machine over the index of `read_ahead`. `applied` follows the applied log index, and the commit
+    /// tracker of `log` is updated before it. Disk syncs run on `syncs`.
     pub fn new(
+        log: LogStore,
         read_ahead: Arc<ReadAhead>,
         applied: watch::Sender<u64>,
-        commits: Arc<CommitTracker>,
-        format: Arc<Format>,
         on_effects: OnEffects,
         syncs: Lane,
         apply_times: Arc<Histogram>,
     ) -> Self {
         let index = read_ahead.index().clone();
-        Self { index, read_ahead, applied, commits, format, on_effects, syncs, apply_times }
+        Self { index, log, read_ahead, applied, on_effects, syncs, apply_times }
     }
 
     /// Collects `first` and the entries that are ready behind it.
@@ -113,7 +110,7 @@ impl Machine {
                 CommittedEntry::Membership(types::members(Some(position), membership).encode())
             }
         };
-        self.commits.announce(position.index);
+        self.log.commits.announce(position.index);
         while self.index.prepare_for(&what).map_err(io_error)? {
             yield_now().await;
         }
@@ -176,7 +173,8 @@ impl RaftStateMachine<Types> for Machine {
     where
         S: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin + Send,
     {
-        let mut entries = entries.fuse();
+        let entries: Vec<_> = entries.try_collect().await?;
+        let mut entries = pin!(self.log.with_payloads(entries).fuse());
         while let Some(next) = entries.next().await {
             let next = next?;
             if self.read_ahead.is_due(command_of(&next).is_some_and(Envelope::is_batch)) {
@@ -195,7 +193,7 @@ impl RaftStateMachine<Types> for Machine {
 
     async fn install_snapshot(&mut self, meta: &SnapshotMetaOf<Types>, snapshot: SnapshotData) -> io::Result<()> {
         if let SnapshotData::Received(installer) = snapshot {
-            self.format.need(installer.format().into())?;
+            self.log.format.need(installer.format().into())?;
             let applied = installer.finish().map_err(io_error)?;
             if applied.position.map(types::log_id) != meta.last_log_id {
                 return Err(io::Error::other("the snapshot's last log id does not match its metadata"));

@@ -147,6 +147,15 @@ pub fn blank(position: Position) -> LogEntry {
     LogEntry { position, payload: Bytes::from_static(&[BLANK]) }
 }
 
+/// Stands for the entry at `position`, whose payload has not been read. No real command is empty.
+pub fn placeholder(position: Position) -> RaftLogEntry {
+    RaftLogEntry::new(log_id(position), EntryPayload::Normal(Proposal(Bytes::new())))
+}
+
+pub fn is_placeholder(entry: &RaftLogEntry) -> bool {
+    matches!(&entry.payload, EntryPayload::Normal(proposal) if proposal.0.is_empty())
+}
+
 /// Whether an entry of the log is a membership.
 pub fn is_membership(entry: &LogEntry) -> bool {
     entry.payload.first() == Some(&MEMBERSHIP)

@@ -1,12 +1,14 @@
 //! openraft's own storage suite on our log: plain, and with a power cut after every file operation of every call.
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::io;
 use std::ops::RangeBounds;
 use std::path::PathBuf;
+use std::pin::pin;
 use std::sync::Arc;
 
-use futures::{Stream, StreamExt};
+use futures::{Stream, StreamExt, TryStreamExt};
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::id::GroupId;
 use openraft::alias::SnapshotOf;
@@ -14,14 +16,15 @@ use openraft::entry::RaftEntry;
 use openraft::storage::{EntryResponder, IOFlushed, LogState, RaftLogStorage, RaftStateMachine};
 use openraft::testing::log::{StoreBuilder, Suite};
 use openraft::type_config::TypeConfigExt;
-use openraft::{EntryPayload, OptionalSend, RaftLogReader, RaftSnapshotBuilder, StorageError};
+use openraft::{EntryPayload, Membership, OptionalSend, RaftLogReader, RaftSnapshotBuilder, StorageError};
 use parking_lot::Mutex;
 
 use super::LogStore;
 use crate::file::{Files, PowerCut, SimulatedFiles};
 use crate::format::Format;
 use crate::log::{Log, LogOptions};
-use crate::raft::types::{LogId, RaftLogEntry, Types, Vote};
+use crate::position::Position;
+use crate::raft::types::{self, LogId, RaftLogEntry, Types, Vote};
 
 type SnapshotMeta = openraft::alias::SnapshotMetaOf<Types>;
 type StoredMembership = openraft::alias::StoredMembershipOf<Types>;
@@ -191,7 +194,7 @@ impl Crashing {
                 if store.log().position(first).is_some() {
                     let keep = first.checked_sub(1).and_then(|index| store.log().position(index));
                     let purged = store.log().state().purged;
-                    store.truncate_after(keep.or(purged).map(crate::raft::types::log_id)).await?;
+                    store.truncate_after(keep.or(purged).map(types::log_id)).await?;
                 }
                 let (sender, flushed) = Types::oneshot();
                 store.append(entries.clone(), IOFlushed::signal(sender)).await?;
@@ -298,8 +301,8 @@ fn what_is_read_for_a_follower_is_bounded() {
         let (_log, mut store) = open(&SimulatedFiles::new(1)).await.unwrap();
         let payload = bytes::Bytes::from(vec![1; 1 << 20]);
         let entries = (1..=6).map(|index| {
-            let id = crate::raft::types::log_id(crate::position::Position { term: 1, index, ..Default::default() });
-            RaftLogEntry::new_normal(id, crate::raft::types::Proposal(payload.clone()))
+            let id = types::log_id(Position { term: 1, index, ..Default::default() });
+            RaftLogEntry::new_normal(id, types::Proposal(payload.clone()))
         });
         let (sender, flushed) = Types::oneshot();
         store.append(entries, IOFlushed::signal(sender)).await.unwrap();
@@ -307,5 +310,52 @@ fn what_is_read_for_a_follower_is_bounded() {
         flushed.await.unwrap().unwrap();
         assert_eq!(store.limited_get_log_entries(1, 7).await.unwrap().len(), 4);
         assert_eq!(store.limited_get_log_entries(6, 7).await.unwrap().len(), 1);
+    });
+}
+
+#[test]
+fn what_is_read_ahead_of_the_state_machine_is_bounded() {
+    run(async {
+        let (_log, mut store) = open(&SimulatedFiles::new(1)).await.unwrap();
+        let id = |index| types::log_id(Position { term: 1, index, ..Default::default() });
+        let payload = |index| types::Proposal(vec![index as u8; 512 << 10].into());
+        let (sender, flushed) = Types::oneshot();
+        let entries = (1..=4).map(|index| RaftLogEntry::new_normal(id(index), payload(index)));
+        store.append(entries, IOFlushed::signal(sender)).await.unwrap();
+        flushed.await.unwrap().unwrap();
+
+        let prefetched: Vec<_> = store.entries_stream(1..=4).await.try_collect().await.unwrap();
+        assert!(prefetched.len() == 4 && prefetched.iter().all(types::is_placeholder));
+
+        // Only the entries of the first MiB outlast a purge, because the others have not been read.
+        let reader = store.clone();
+        let mut applied = pin!(reader.with_payloads(prefetched.into_iter().map(|entry| (entry, None)).collect()));
+        for index in 1..=2 {
+            let (entry, _) = applied.try_next().await.unwrap().unwrap();
+            assert!(entry == RaftLogEntry::new_normal(id(index), payload(index)), "entry {index}");
+            store.purge(id(index + 1)).await.unwrap();
+        }
+        let error = applied.try_next().await.err().unwrap();
+        assert!(error.to_string().contains("lacks the committed entry"), "{error}");
+    });
+}
+
+#[test]
+fn a_new_membership_is_prefetched_whole_between_commands() {
+    run(async {
+        let (_log, mut store) = open(&SimulatedFiles::new(1)).await.unwrap();
+        let id = |index| types::log_id(Position { term: 1, index, ..Default::default() });
+        let command = |index| RaftLogEntry::new_normal(id(index), types::Proposal(vec![1, index as u8].into()));
+        let members = Membership::new(vec![[7].into()], BTreeMap::from([(7, ())])).unwrap();
+        let entries = [command(1), RaftLogEntry::new(id(2), EntryPayload::Membership(members)), command(3)];
+        let (sender, flushed) = Types::oneshot();
+        store.append(entries.clone(), IOFlushed::signal(sender)).await.unwrap();
+        flushed.await.unwrap().unwrap();
+
+        let prefetched: Vec<_> = store.entries_stream(1..=3).await.try_collect().await.unwrap();
+        assert_eq!(prefetched[1], entries[1]);
+
+        let applied = store.with_payloads(prefetched.into_iter().map(|entry| (entry, None)).collect());
+        assert_eq!(applied.map_ok(|(entry, _)| entry).try_collect::<Vec<_>>().await.unwrap(), entries);
     });
 }
