@@ -161,6 +161,8 @@ pub enum HistoryQuery {
         /// Whether a large file counts only once it has been read to its end. Otherwise it then only has to open.
         must_read: bool,
     },
+    /// [`Plan`](Self::Plan) for `ack=all`. The leader responds once every voter has the keys that the page skips.
+    DurablePlan(RewindQuery),
 }
 
 impl HistoryQuery {
@@ -170,7 +172,7 @@ impl HistoryQuery {
             Self::States(_) | Self::Unreadable { .. } => None,
             Self::Times(bucket) | Self::Source { bucket, .. } => Some(*bucket),
             Self::Activity(query) => Some(query.bucket),
-            Self::Plan(query) => Some(query.bucket),
+            Self::Plan(query) | Self::DurablePlan(query) => Some(query.bucket),
         }
     }
 }

@@ -7,6 +7,7 @@ use futures::StreamExt;
 use holdfast_wire::bucket::ReadMode;
 use holdfast_wire::encryption::rewrap::{CENSUS_WORKING, Census, SealPage};
 use holdfast_wire::error::CallError;
+use holdfast_wire::history::HistoryQuery;
 use holdfast_wire::id::{BucketId, GroupId};
 use holdfast_wire::placement::HashRange;
 use holdfast_wire::request::{Freshness, NotRead, Read, ReadRequest, Request, Response, TrailingField};
@@ -14,6 +15,8 @@ use holdfast_wire::service::Body;
 use holdfast_wire::transport::decode;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::leader::LeaderRequest;
+use super::progress::RequestNeeds;
 use super::retry::BACKOFF;
 use super::{RouteError, Router};
 use crate::membership::OpenCall;
@@ -64,17 +67,23 @@ impl Router {
         point: u64,
         read: &Read,
     ) -> Result<ShardResponse<(Response, Body, OpenCall)>, RouteError> {
-        let (deadline, mut backoff) = (Instant::now() + READ_TIMEOUT, BACKOFF);
+        // A read that waits for every voter gets the time of a write that does.
+        let all_voters = matches!(read, Read::History(HistoryQuery::DurablePlan(_)));
+        let needs = RequestNeeds { may_overrun: all_voters, all_voters, ..RequestNeeds::default() };
+        let deadline = if all_voters { self.core.deadline() } else { Instant::now() + READ_TIMEOUT };
+
+        let mut backoff = BACKOFF;
         loop {
             let place = self.core.view().map().shard_of(point).and_then(|place| Some((place.group, place.range?)));
             let (group, range) = place.ok_or_else(|| RouteError::SlowDown("no shard map is known yet".to_owned()))?;
-            let call = |link, within: Duration| async move {
+            let call = |link, _, within: Duration| async move {
                 let (freshness, deadline_ms) = (Freshness::Mode(ReadMode::Strong), within.as_millis() as u32);
                 let range = TrailingField(Some(range));
                 let request = ReadRequest { group, freshness, deadline_ms, read: read.clone(), range };
                 self.core.call(&link, Request::Read(request), Body::empty(), within).await
             };
-            let result = self.at_leader(group, Duration::MAX, deadline, call).await;
+            let lead = LeaderRequest { group: &|_| Some(group), attempt: Duration::MAX, deadline, needs };
+            let result = self.core.follow_leader(lead, call).await.map(|led| led.response).map_err(CallError::from);
             if !matches!(result, Err(CallError::Moved(_))) || Instant::now() >= deadline {
                 return Ok(ShardResponse { group, range, result });
             }

@@ -151,6 +151,29 @@ pub async fn wait(
     Ok(())
 }
 
+/// Waits until every voter has the entries that the leader `group` has applied, and `blobs`. Their writes may have
+/// been committed without an acknowledgement.
+pub async fn wait_for_applied(
+    custody: &Custody,
+    group: &RaftGroup,
+    blobs: &[BlobId],
+    deadline: Instant,
+) -> Result<(), CallError> {
+    if !group.leads() {
+        return Err(CallError::NotLeader { leader: None });
+    }
+    let index = group.applied();
+    let lacking = || CallError::unavailable("not every voter has the earlier changes yet");
+    group.wait_for_everybody(index, deadline).await.map_err(|_| lacking())?;
+
+    let voters = group.voter_sets().into_iter().flatten();
+    let proofs = join_all(voters.map(|voter| until_proven(custody, group, NodeId(voter), Some(blobs), index)));
+    timeout_at(deadline, proofs).await.map_err(|_| lacking())?;
+
+    // A report covers only the range that the shard holds afterwards.
+    group.confirm(deadline).await.map(drop)
+}
+
 /// The sequence number of a write of which at least a part was applied.
 pub fn applied_as(outcome: &WriteOutcome) -> Option<Seq> {
     match outcome {

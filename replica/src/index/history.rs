@@ -7,7 +7,7 @@ use holdfast_wire::history::{
     ActivityQuery, ChangeCounts, HistoryPosition, HistoryResponse, HistoryState, HistoryUsage, PAGE_INLINE_BYTES,
     PlannedStep, RewindPlan, RewindQuery, RewindStep, SLOTS_MAX,
 };
-use holdfast_wire::id::{BucketId, ObjectKey, Seq};
+use holdfast_wire::id::{BlobId, BucketId, ObjectKey, Seq};
 use holdfast_wire::object::{Object, PieceSource};
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::recovery::{ClockSetback, ObjectAccess, RestoredObject, StepDetail};
@@ -26,6 +26,9 @@ const PAGE_ROWS: usize = if cfg!(test) { 7 } else { 8000 };
 const PAGE_STEPS: usize = if cfg!(test) { 3 } else { 1000 };
 /// A page also ends after this many blobs, because each is checked on the disk.
 const PAGE_BLOBS: usize = 256;
+
+/// The blobs of the keys that a page skips because they have the right state again; `None` if it skips no key.
+type Skipped = Option<Vec<BlobId>>;
 
 impl Index {
     /// The buckets whose histories may have something to erase, the one with the oldest row first.
@@ -90,12 +93,14 @@ impl IndexReader {
         activity(self.rows(), query, history.totals).map(HistoryResponse::Activity)
     }
 
-    pub fn plan_rewind(&self, query: &RewindQuery, now_ms: u64) -> Result<HistoryResponse, IndexError> {
-        let Some(history) = self.recording(query.bucket)? else { return Ok(HistoryResponse::Off) };
+    pub fn plan_rewind(&self, query: &RewindQuery, now_ms: u64) -> Result<(HistoryResponse, Skipped), IndexError> {
+        let Some(history) = self.recording(query.bucket)? else { return Ok((HistoryResponse::Off, None)) };
         if query.to_ms < history.horizon_ms {
-            return Ok(HistoryResponse::TooOld { horizon_ms: history.horizon_ms });
+            return Ok((HistoryResponse::TooOld { horizon_ms: history.horizon_ms }, None));
         }
-        plan(self.rows(), query, history.latest_ms, &self.setbacks(query.bucket, now_ms)?).map(HistoryResponse::Plan)
+
+        let page = plan(self.rows(), query, history.latest_ms, &self.setbacks(query.bucket, now_ms)?)?;
+        Ok((HistoryResponse::Plan(page.plan), page.skipped))
     }
 
     /// The setbacks of the clock, including one that no entry has recorded yet.
@@ -160,7 +165,7 @@ fn plan(
     query: &RewindQuery,
     latest_ms: u64,
     setbacks: &[ClockSetback],
-) -> Result<RewindPlan, IndexError> {
+) -> Result<PlanPage, IndexError> {
     let corrupt = || IndexError::Corrupt { table: Table::History as u8 };
     let at = |time_ms| key::history::at(Table::History, query.bucket, time_ms);
     let until_ms = query.after.as_ref().map_or(latest_ms, |after| after.until_ms);
@@ -176,7 +181,7 @@ fn plan(
 
     let mut page = PlanPage::default();
     if from >= to {
-        return Ok(page.plan);
+        return Ok(page);
     }
     for (count, row) in rows.range(KeySpace::Records, &from, &to).enumerate() {
         let (suffix, value) = row?;
@@ -197,13 +202,14 @@ fn plan(
             break;
         }
     }
-    Ok(page.plan)
+    Ok(page)
 }
 
 /// A page of a plan, and what applying it will cost.
 #[derive(Default)]
 struct PlanPage {
     plan: RewindPlan,
+    skipped: Skipped,
     pieces: usize,
     blobs: usize,
     inline_bytes: u64,
@@ -239,14 +245,16 @@ impl PlanPage {
     ) -> Result<(), IndexError> {
         let current = rows.object_at(&key::object(bucket, key.as_str().as_bytes()))?;
         let current_seq = current.as_ref().map(|object| object.summary.seq);
-        if current_seq == target {
-            return Ok(());
-        }
-        if current.is_some() && target.is_some() {
+        let mut is_done = current_seq == target;
+        if !is_done && current.is_some() && target.is_some() {
             let last: Option<LastChange> = rows.record(&key::history::last_change(bucket, &key))?;
-            if last.is_some_and(|last| last.restored == target) {
-                return Ok(());
-            }
+            is_done = last.is_some_and(|last| last.restored == target);
+        }
+        if is_done {
+            let blobs = current.as_ref().map(Object::blobs).unwrap_or_default();
+            self.pieces += blobs.len();
+            self.skipped.get_or_insert_default().extend(blobs);
+            return Ok(());
         }
 
         let source = target.map(|seq| earlier_object(rows, bucket, &key, seq)).transpose()?.flatten();

@@ -33,7 +33,7 @@ use crate::index::CensusScan;
 pub async fn read(handler: &Handler, request: ReadRequest, deadline: Instant) -> ServiceResponse {
     let started = Instant::now();
     let group = fresh_group(handler, request.group, &request.read, request.freshness, deadline).await?;
-    let answer = answer(handler, &group, request.read, request.range.0).await;
+    let answer = answer(handler, &group, request.read, request.range.0, deadline).await;
     group.count_read();
     handler.reporter.load.read_took(started.elapsed().as_micros() as u64);
     answer
@@ -52,7 +52,7 @@ pub async fn list_shards(handler: &Handler, request: ListShards, deadline: Insta
 
     let mut merged: Option<Response> = None;
     for (group, shard) in groups.iter().zip(&request.shards) {
-        let (page, _) = answer(handler, group, request.read.clone(), Some(shard.range)).await?;
+        let (page, _) = answer(handler, group, request.read.clone(), Some(shard.range), deadline).await?;
         group.count_read();
         let pages = merged.into_iter().chain([page]).collect();
         merged = Some(merge_pages(&request.read, pages).map_err(CallError::unavailable)?);
@@ -124,7 +124,13 @@ async fn freshen(
     }
 }
 
-async fn answer(handler: &Handler, group: &Arc<RaftGroup>, read: Read, asked: Option<HashRange>) -> ServiceResponse {
+async fn answer(
+    handler: &Handler,
+    group: &Arc<RaftGroup>,
+    read: Read,
+    asked: Option<HashRange>,
+    deadline: Instant,
+) -> ServiceResponse {
     let done = |response| Ok((response, Body::empty()));
     let index = group.index();
     let reader = LazyCell::new(|| index.reader());
@@ -217,8 +223,10 @@ async fn answer(handler: &Handler, group: &Arc<RaftGroup>, read: Read, asked: Op
             done(Response::Deleted(Box::new(page)))
         }
         Read::History(query) => {
-            let reader = reader.clone();
-            done(Response::History(Box::new(Box::pin(history::answer(handler, group, reader, query)).await?)))
+            let response = Box::pin(history::answer(handler, group, reader.clone(), query, deadline)).await?;
+            // What the other members have confirmed meanwhile does not cover keys that a split has moved.
+            fits(index.range())?;
+            done(Response::History(Box::new(response)))
         }
         Read::Seals { bucket, after } => {
             done(Response::Seals(reader.seals(bucket, &after).map_err(CallError::unavailable)?))

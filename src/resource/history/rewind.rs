@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use futures::future::join;
-use holdfast_wire::bucket::Bucket;
+use holdfast_wire::bucket::{AckMode, Bucket};
 use holdfast_wire::history::{
     HistoryQuery, HistoryResponse, LEAD_MAX_MS, PlannedStep, Rewind, RewindPlan, RewindQuery,
 };
@@ -182,7 +182,7 @@ pub async fn rewind(
         let prefix = request.prefix.clone();
         let query = RewindQuery { bucket: bucket.id, to_ms: cursor.to_ms, prefix, keep_new: request.keep_new, after };
         let applying = apply(admin, &bucket, cursor.undo_ms, std::mem::take(&mut unapplied), &mut report);
-        let (applied, page) = join(applying, read_page(admin, &bucket, point, query)).await;
+        let (applied, page) = join(applying, read_page(admin, &bucket, point, query, mode)).await;
         applied?;
 
         let (mut plan, shard) = page?;
@@ -253,9 +253,20 @@ async fn read_page(
     bucket: &Bucket,
     point: u64,
     query: RewindQuery,
+    mode: RewindMode,
 ) -> Result<(RewindPlan, HashRange), AdminError> {
     let to_ms = query.to_ms;
-    match ask_shard(admin, bucket, point, HistoryQuery::Plan(query)).await? {
+    let mut response = None;
+    if mode == RewindMode::Apply && bucket.ack() == AckMode::All {
+        response = ask_shard(admin, bucket, point, HistoryQuery::DurablePlan(query.clone())).await?;
+    }
+    // A leader of 0.3.0 knows only the plain query, and does not wait for the data of a rewind anyway.
+    holdfast_wire::needed_for_protocol!(5);
+    if response.is_none() {
+        response = ask_shard(admin, bucket, point, HistoryQuery::Plan(query)).await?;
+    }
+
+    match response {
         Some((HistoryResponse::Plan(plan), shard)) => Ok((plan, shard)),
         Some((HistoryResponse::TooOld { horizon_ms }, _)) => Err(too_old(to_ms, horizon_ms)),
         Some((HistoryResponse::Off, _)) => Err(AdminError::conflict(HistoryError::Off(bucket.name.to_string()))),

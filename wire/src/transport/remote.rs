@@ -111,10 +111,10 @@ impl Service for RemoteReplica {
 fn first_version(request: &Request) -> u8 {
     match request {
         Request::Root(RootRequest::Expiry) => 6,
-        Request::Read(ReadRequest {
-            read: Read::History(HistoryQuery::Times(_) | HistoryQuery::Source { .. } | HistoryQuery::Unreadable { .. }),
-            ..
-        }) => 6,
+        Request::Read(ReadRequest { read: Read::History(query), .. }) => match query {
+            HistoryQuery::States(_) | HistoryQuery::Activity(_) | HistoryQuery::Plan(_) => CALL.route.since,
+            _ => 6,
+        },
         _ => CALL.route.since,
     }
 }

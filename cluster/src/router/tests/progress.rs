@@ -7,6 +7,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use holdfast_wire::encryption::{BucketKey, Encryption, Salt, SealedBy};
 use holdfast_wire::error::CallError;
+use holdfast_wire::history::{HistoryQuery, RewindQuery};
 use holdfast_wire::pressure::{Pressure, Resource};
 use tokio::time::sleep;
 
@@ -42,6 +43,21 @@ async fn a_write_to_busy_disks_is_sent_once_and_waits_only_for_live_voters() {
         assert!(matches!(written, Err(RouteError::Unknown(_))), "{written:?}");
         assert_eq!(took.as_secs(), seconds, "silent: {silent:?}, {ack:?}");
         assert_eq!(bench.fleet.calls(), 1);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_plan_that_waits_for_every_voter_gets_the_time_of_a_write() {
+    for (silent, seconds) in [(&[][..], 24), (&[2], 8)] {
+        let bench = busy_bench().await;
+        silent.iter().for_each(|node| bench.fleet.node(*node).stop_heartbeats());
+        sleep(Duration::from_secs(5)).await;
+
+        let bucket = bench.bucket.id;
+        let query = RewindQuery { bucket, to_ms: 0, prefix: String::new(), keep_new: false, after: None };
+        let (page, took) = timed(bench.router.query_history(0, HistoryQuery::DurablePlan(query))).await;
+        assert!(matches!(page, Err(RouteError::SlowDown(_))), "{page:?}");
+        assert_eq!(took.as_secs(), seconds, "silent: {silent:?}");
     }
 }
 

@@ -38,7 +38,7 @@ pub fn plan(index: &Index, query: RewindQuery) -> Result<Vec<PlannedStep>, Histo
 fn plan_at(index: &Index, mut query: RewindQuery, now_ms: u64) -> Result<Vec<PlannedStep>, HistoryResponse> {
     let mut steps = Vec::new();
     loop {
-        let page = match index.reader().plan_rewind(&query, now_ms).unwrap() {
+        let page = match index.reader().plan_rewind(&query, now_ms).unwrap().0 {
             HistoryResponse::Plan(page) => page,
             other => return Err(other),
         };
@@ -394,7 +394,7 @@ fn a_plan_reads_only_later_changes_and_follows_its_filters() {
         shard.apply(put(name, inline("2")));
     }
 
-    let first_page = shard.index.reader().plan_rewind(&to(before_ms), shard.now_ms).unwrap();
+    let (first_page, _) = shard.index.reader().plan_rewind(&to(before_ms), shard.now_ms).unwrap();
     assert!(matches!(first_page, HistoryResponse::Plan(page) if page.steps.len() == 2 && page.next.is_none()));
     let keys = |query| Vec::from_iter(plan(&shard.index, query).unwrap().into_iter().map(|planned| planned.step.key));
     assert_eq!(keys(RewindQuery { keep_new: true, ..to(before_ms) }), [key("old/3")]);
@@ -450,7 +450,7 @@ fn the_acl_at_a_time_before_the_finalization_is_unknown() {
     shard.apply(delete(&["a"]));
 
     let is_known = |to_ms| {
-        let response = shard.index.reader().plan_rewind(&to(to_ms), shard.now_ms).unwrap();
+        let (response, _) = shard.index.reader().plan_rewind(&to(to_ms), shard.now_ms).unwrap();
         let HistoryResponse::Plan(page) = response else { panic!("{response:?}") };
         let details = page.details.0.unwrap();
         matches!(&details[0], StepDetail::Restores(object) if object.earlier.is_some())

@@ -2,7 +2,7 @@
 
 use holdfast_wire::bucket::AckMode;
 use holdfast_wire::configuration::BucketChange;
-use holdfast_wire::history::{HistoryChange, Rewind, RewindStep};
+use holdfast_wire::history::{HistoryChange, HistoryQuery, Rewind, RewindQuery, RewindStep};
 use holdfast_wire::id::Epoch;
 use holdfast_wire::request::RenameObject;
 
@@ -182,6 +182,8 @@ async fn ack_all_waits_for_the_bytes_that_a_rewind_restores() {
     let (bucket, key): (_, ObjectKey) = (stand.bucket.id, stand.key.parse().unwrap());
     let seq = || stand.leader().unwrap().index().reader().object(bucket, &key).unwrap().map(|it| it.summary.seq);
     let target = seq();
+    let to_ms = stand.cluster.host(1).member().now_ms();
+    sleep(Duration::from_secs(1)).await;
     stand.cluster.put(bucket, &stand.key, b"newer").await;
     let blocked = stand.deprive(&[3], &[SHARD]).await;
 
@@ -193,9 +195,19 @@ async fn ack_all_waits_for_the_bytes_that_a_rewind_restores() {
     let answer = attempt().await;
     assert!(matches!(answer, Err(CallError::Unknown { .. })), "{answer:?}");
 
+    // The plan of a continued rewind skips the key.
+    let query = RewindQuery { bucket, to_ms, prefix: String::new(), keep_new: false, after: None };
+    let read = Read::History(HistoryQuery::DurablePlan(query));
+    let freshness = Freshness::Mode(ReadMode::Strong);
+    let read = ReadRequest { group: SHARD, freshness, deadline_ms: 2000, read, range: Default::default() };
+    let plan = async || service.call(Request::Read(read.clone()), Body::empty()).await.map(|(it, _)| it);
+    let page = plan().await;
+    assert!(matches!(&page, Err(CallError::Unavailable { reason }) if reason.contains("every voter")), "{page:?}");
+
     drop(blocked);
     let answer = attempt().await;
     assert!(answer.is_ok() && stand.has(3, SHARD), "{answer:?}");
+    plan().await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]

@@ -134,3 +134,34 @@ async fn a_ruined_bucket_is_rewound() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_continued_rewind_with_ack_all_succeeds_only_once_every_voter_has_it() {
+    on_cluster(Options::default(), async |cluster| -> Test {
+        let mut s3 = raw(cluster, 0);
+        let tags = "<Tags><Tag><Key>holdfast.ack</Key><Value>all</Value></Tag></Tags>";
+        let configuration = format!("<CreateBucketConfiguration>{tags}</CreateBucketConfiguration>");
+        expect(&mut s3, Call::bucket(Method::PUT, "vault").body(configuration.into_bytes()), StatusCode::OK).await?;
+        holdfast(cluster, 0, "bucket history vault --days 7").await?;
+
+        tokio::time::sleep(CLOCK_MARGIN).await;
+        let to = timestamp::format_exact(Seams::real().clock.unix_millis());
+        tokio::time::sleep(CLOCK_MARGIN).await;
+        expect(&mut s3, Call::object(Method::PUT, "vault", "new").body(b"new".to_vec()), StatusCode::OK).await?;
+
+        // The first attempt is committed by the majority, so the second finds no key to change.
+        let rewind = format!("rewind vault --to {to} --apply");
+        cluster.node(2).terminate(Duration::from_secs(60)).await?;
+        holdfast(cluster, 1, &rewind).await?;
+        expect(&mut s3, Call::object(Method::HEAD, "vault", "new"), StatusCode::NOT_FOUND).await?;
+        let refusal = holdfast(cluster, 1, &rewind).await?;
+        assert!(refusal.contains("not every voter"), "{refusal}");
+
+        cluster.node(2).start()?;
+        cluster.ready().await?;
+        let continued = holdfast(cluster, 0, &rewind).await?;
+        assert!(continued.contains("0 keys restored, 0 replaced and 0 deleted"), "{continued}");
+        Ok(())
+    })
+    .await;
+}
