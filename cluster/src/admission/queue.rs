@@ -31,7 +31,7 @@ const NEWEST_FIRST_MAX: u32 = 256;
 const NEWEST_FIRST_FLOODED: u32 = NEWEST_FIRST_MAX / 2;
 /// While the newest are taken first, a write that has waited this long may be left over from an overload.
 const LEFT_OVER_AFTER: Duration = Duration::from_secs(10);
-/// It is only if a write has arrived this much later, so that the retries of a single burst are all served.
+/// It is refused only if another write has arrived this much later, so that a single burst is served to its end.
 const NEWER_BY: Duration = Duration::from_secs(5);
 
 /// Where an admitted write is counted.
