@@ -151,18 +151,19 @@ pub async fn wait(
     Ok(())
 }
 
-/// Waits until every voter has the entries that the leader `group` has applied, and `blobs`. Their writes may have
-/// been committed without an acknowledgement.
+/// Waits until every voter has the entries that `reader` shows, and `blobs`. Their writes may have been committed
+/// without an acknowledgement.
 pub async fn wait_for_applied(
     custody: &Custody,
     group: &RaftGroup,
+    reader: &IndexReader,
     blobs: &[BlobId],
     deadline: Instant,
 ) -> Result<(), CallError> {
     if !group.leads() {
         return Err(CallError::NotLeader { leader: None });
     }
-    let index = group.applied();
+    let index = reader.applied().map_err(CallError::unavailable)?;
     let lacking = || CallError::unavailable("not every voter has the earlier changes yet");
     group.wait_for_everybody(index, deadline).await.map_err(|_| lacking())?;
 

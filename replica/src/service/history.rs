@@ -33,7 +33,7 @@ pub async fn answer(
         HistoryQuery::DurablePlan(query) => {
             let (page, skipped) = blocking(|| reader.plan_rewind(&query, now_ms)).map_err(CallError::unavailable)?;
             if let Some(blobs) = skipped {
-                ack_all::wait_for_applied(&handler.custody, group, &blobs, deadline).await?;
+                ack_all::wait_for_applied(&handler.custody, group, &reader, &blobs, deadline).await?;
             }
             Ok(page)
         }
