@@ -24,7 +24,7 @@ pub enum ReadSource {
     Device,
 }
 
-/// Reads the planned entries. Neighbors in a segment are fetched with one read, and their payloads share its buffer.
+/// Reads the planned entries. Neighbors in a segment are fetched with one read.
 pub(super) fn fetch(planned: Vec<PlannedRead>, log: &LogShared, source: ReadSource) -> io::Result<Vec<LogEntry>> {
     let mut entries = Vec::with_capacity(planned.len());
     let mut stored: Vec<(Position, RecordLocation)> = Vec::new();
@@ -83,12 +83,18 @@ fn span(
         }
     }
     let bytes = Bytes::from(bytes);
+
+    // A slice keeps the whole buffer in memory, which may consist mostly of other groups' records.
+    let wanted: u64 = stored.iter().map(|(_, place)| entry_bytes(place.len as usize)).sum();
+    let is_sparse = 2 * wanted < bytes.len() as u64;
     for (position, place) in stored {
         let from = (u64::from(place.offset) - start) as usize;
         let record = bytes.slice(from..from + entry_bytes(place.len as usize) as usize);
         match verify(&record, segment.mask) {
             Some((_, RecordBody::Entry(found))) if found == *position => {
-                entries.push(LogEntry { position: *position, payload: record.slice(HEADER + ENTRY_HEAD..) });
+                let slice = record.slice(HEADER + ENTRY_HEAD..);
+                let payload = if is_sparse { Bytes::copy_from_slice(&slice) } else { slice };
+                entries.push(LogEntry { position: *position, payload });
             }
             _ => {
                 let text = format!("log segment {} is corrupt at byte {}", segment.path.display(), place.offset);

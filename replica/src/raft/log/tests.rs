@@ -22,7 +22,7 @@ use parking_lot::Mutex;
 use super::LogStore;
 use crate::file::{Files, PowerCut, SimulatedFiles};
 use crate::format::Format;
-use crate::log::{Log, LogOptions};
+use crate::log::{Log, LogEntry, LogOptions};
 use crate::position::Position;
 use crate::raft::types::{self, LogId, RaftLogEntry, Types, Vote};
 
@@ -357,5 +357,22 @@ fn a_new_membership_is_prefetched_whole_between_commands() {
 
         let applied = store.with_payloads(prefetched.into_iter().map(|entry| (entry, None)).collect());
         assert_eq!(applied.map_ok(|(entry, _)| entry).try_collect::<Vec<_>>().await.unwrap(), entries);
+    });
+}
+
+#[test]
+fn small_entries_do_not_keep_the_records_between_them_in_memory() {
+    run(async {
+        let (log, store) = open(&SimulatedFiles::new(1)).await.unwrap();
+        for index in 1..=2 {
+            for (group, len) in [(store.log().clone(), 10), (log.group(GroupId(4)), 2000)] {
+                let position = Position { term: 1, index, ..Default::default() };
+                group.append(vec![LogEntry { position, payload: vec![1; len].into() }], Result::unwrap);
+                group.flushed().await.unwrap();
+            }
+        }
+
+        let entries = store.log().read(1, 3, None).unwrap();
+        assert!(entries.len() == 2 && entries.iter().all(|entry| entry.payload.is_unique()));
     });
 }
