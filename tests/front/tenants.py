@@ -65,6 +65,7 @@ class Tenants(unittest.TestCase):
         self.assertEqual(self.s3("ann", "PUT", "/other/b", bytes(1001))[0], 200)
 
         until("the traffic is reported", lambda: self.usage("bucket")["second"]["traffic"])
+        until("the tenant's traffic is reported", lambda: self.usage("tenant")["shop"]["traffic"])
         shop = self.usage("tenant")["shop"]
         self.assertEqual((shop["buckets"], shop["objects"], shop["bytes"]), (2, 2, 9000))
         self.assertGreater(shop["traffic"]["requests_per_second"], 0)
