@@ -56,12 +56,13 @@ impl SitesContext {
 
     /// Writes new keys to a superseded primary until it refuses one. Returns those that it has acknowledged.
     async fn write_until_refused(&self, side: SimSide) -> Result<Vec<(String, ModelVersion)>, String> {
-        let (mut acknowledged, mut last_fault) = (Vec::new(), Instant::now());
+        let mut acknowledged = Vec::new();
+        let mut calm_since = None;
         while let Some(written) = self.try_write(side, PROBE).await {
             acknowledged.push(written);
-            if self.journal.stage() == Stage::Faults {
-                last_fault = Instant::now();
-            } else if last_fault.elapsed() > FENCED_WITHIN {
+            // A write that ends after the faults may have begun before a leap of time.
+            let is_calm = self.journal.stage() != Stage::Faults;
+            if is_calm && calm_since.get_or_insert_with(Instant::now).elapsed() > FENCED_WITHIN {
                 return Err(format!("one writer: {side:?} is superseded and reaches the primary, but takes writes"));
             }
             sleep(PROBE_INTERVAL).await;
