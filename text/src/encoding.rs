@@ -1,6 +1,7 @@
 //! Decodes a document in UTF-8 or UTF-16, as its first bytes indicate: XML 1.0 appendix F, RFC 8259 §8.1.
 
 use std::borrow::Cow;
+use std::string::FromUtf16Error;
 
 /// The reason why a document cannot be decoded. Each message names the encoding, because that is what the client must
 /// change.
@@ -27,11 +28,11 @@ pub fn marked(document: &[u8]) -> Result<Option<Cow<'_, str>>, EncodingError> {
             return Err(EncodingError::Unsupported("UTF-32".to_owned()));
         }
         [0xef, 0xbb, 0xbf, text @ ..] => utf8(text)?,
-        [0xfe, 0xff, text @ ..] => utf16(text, u16::from_be_bytes)?,
-        [0xff, 0xfe, text @ ..] => utf16(text, u16::from_le_bytes)?,
+        [0xfe, 0xff, text @ ..] => utf16(String::from_utf16be(text))?,
+        [0xff, 0xfe, text @ ..] => utf16(String::from_utf16le(text))?,
         // All documents begin with an ASCII character.
-        [0, ascii, ..] if *ascii != 0 => utf16(document, u16::from_be_bytes)?,
-        [ascii, 0, ..] if *ascii != 0 => utf16(document, u16::from_le_bytes)?,
+        [0, ascii, ..] if *ascii != 0 => utf16(String::from_utf16be(document))?,
+        [ascii, 0, ..] if *ascii != 0 => utf16(String::from_utf16le(document))?,
         _ => return Ok(None),
     }))
 }
@@ -40,8 +41,6 @@ pub fn utf8(bytes: &[u8]) -> Result<Cow<'_, str>, EncodingError> {
     std::str::from_utf8(bytes).map(Cow::Borrowed).map_err(|_| EncodingError::Not("UTF-8"))
 }
 
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<Cow<'static, str>, EncodingError> {
-    let (pairs, rest) = bytes.as_chunks::<2>();
-    let text = char::decode_utf16(pairs.iter().copied().map(unit)).collect::<Result<String, _>>();
-    text.ok().filter(|_| rest.is_empty()).map(Cow::Owned).ok_or(EncodingError::Not("UTF-16"))
+fn utf16(decoded: Result<String, FromUtf16Error>) -> Result<Cow<'static, str>, EncodingError> {
+    decoded.map(Cow::Owned).map_err(|_| EncodingError::Not("UTF-16"))
 }
