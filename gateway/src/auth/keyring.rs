@@ -30,7 +30,7 @@ use tokio::time::{Instant, sleep};
 
 use super::directory::{Fingerprint, IdentityDirectory, KEYS};
 use super::keys::RootKey;
-use super::session::{SessionClaims, SessionIssuer};
+use super::session::{SessionClaims, SessionIssuer, is_session_key};
 use crate::call::CallerIdentity;
 
 /// The interval at which the copy is refreshed.
@@ -241,7 +241,7 @@ impl Keyring {
         };
         let mut directory = self.directory();
         let (age, arrived) = (self.age(), Instant::now());
-        let missing = !works(&directory) && !self.sessions.is_one(access_key);
+        let missing = !works(&directory) && !is_session_key(access_key);
         if missing || age.is_none_or(|age| age > STALE_AFTER) {
             let asking = async {
                 let _first = self.requesting.lock().await;
@@ -283,7 +283,7 @@ impl Keyring {
             return Ok(CallerIdentity::Root { access_key: self.root.access_key().into() });
         }
         let directory = self.copy_for(access_key).await?;
-        if self.sessions.is_one(access_key) {
+        if is_session_key(access_key) {
             let identified = self.identify_session(access_key, token, &directory);
             let is_newer = |claims: SessionClaims| claims.provenance.version > directory.version;
             // The session may belong to a role or user that another gateway learned about first.
@@ -371,7 +371,7 @@ impl S3Auth for SecretProvider {
             return Ok(root);
         }
         let directory = ring.copy_for(access_key).await?;
-        if ring.sessions.is_one(access_key) {
+        if is_session_key(access_key) {
             return Ok(ring.sessions.secret(access_key).key());
         }
         let found = directory.key(access_key);

@@ -96,11 +96,6 @@ impl SessionIssuer {
         Self { seal: Seal::new(secret, "session tokens"), secrets: secret.derive("session secrets").collect() }
     }
 
-    /// Whether `access_key` belongs to a session.
-    pub fn is_one(&self, access_key: &str) -> bool {
-        is_session_key(access_key)
-    }
-
     /// Derives the secret key of a session.
     pub fn secret(&self, access_key: &str) -> SigningSecret {
         let made_under = |key: &&[u8; 32]| {
