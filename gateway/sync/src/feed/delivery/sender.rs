@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use holdfast_wire::feed::{Assignment, Change, SenderId};
 use holdfast_wire::id::ObjectKey;
 use holdfast_wire::replication::READER;
@@ -100,11 +100,11 @@ impl<'a, O: Outlet> Sender<'a, O> {
             if request.is_none()
                 && let Some(next) = self.window.request(now)
             {
-                request = Some(boxed(leader.complete(next, self.rules.clone())));
+                request = Some(leader.complete(next, self.rules.clone()).boxed());
             }
             for (class, waiting) in [(Class::Regular, &mut regular), (Class::Retry, &mut retry)] {
                 if waiting.is_none() && self.window.is_ready(class, now) {
-                    *waiting = Some(boxed(self.slots.clone().acquire(class)));
+                    *waiting = Some(self.slots.clone().acquire(class).boxed());
                 }
             }
             if limits.is_none() {
@@ -158,7 +158,7 @@ impl<'a, O: Outlet> Sender<'a, O> {
 
     fn read_limits(&self, delay: Duration) -> BoxFuture<'a, Option<OutletLimits>> {
         let (outlet, known) = (self.leader.outlet, self.rules.clone());
-        boxed(async move {
+        Box::pin(async move {
             if !delay.is_zero() {
                 sleep(delay).await;
             }
@@ -194,7 +194,7 @@ impl<'a, O: Outlet> Sender<'a, O> {
         let size: u64 = job.load.changes().iter().map(|change| O::POLICY.data_size(change)).sum();
         let (slots, outdated) = (self.slots.clone(), self.outdated.clone());
         let small = (size <= SMALL_MAX).then_some(slot);
-        Some(boxed(async move {
+        Some(Box::pin(async move {
             let slot = match small {
                 Some(slot) => Some(slot),
                 None => outdated.run_until_cancelled(slots.acquire_transfer(size)).await,
@@ -254,10 +254,6 @@ impl<'a, O: Outlet> Sender<'a, O> {
             _ => {}
         }
     }
-}
-
-fn boxed<'a, T>(future: impl Future<Output = T> + Send + 'a) -> BoxFuture<'a, T> {
-    Box::pin(future)
 }
 
 /// Waits for the future, if there is one, and removes it once it has finished. Cancelling the wait keeps the future.
