@@ -13,12 +13,14 @@ pub fn source(headers: &HeaderMap) -> Option<CopySource> {
 }
 
 /// Bucket, key and version of an object.
-pub type SourceObject = (Box<str>, Box<str>, Option<Box<str>>);
+pub type SourceObject = (String, String, Option<String>);
 
 /// The source of a copy, if it is an object in a bucket.
 pub fn object(headers: &HeaderMap) -> Option<SourceObject> {
     match source(headers)? {
-        CopySource::Bucket { bucket, key, version_id } => Some((bucket, key, version_id)),
+        CopySource::Bucket { bucket, key, version_id } => {
+            Some((bucket.into(), key.into(), version_id.map(String::from)))
+        }
         CopySource::AccessPoint { .. } | CopySource::Outpost { .. } => None,
     }
 }

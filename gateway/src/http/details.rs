@@ -149,7 +149,7 @@ impl S3sError<'_> {
     /// The bucket; `None` if it could be either the target's or the source's.
     fn bucket(&self, head: &Parts) -> Option<String> {
         let named = guard::bucket(head, self.domains)?;
-        match copied_from(&head.headers) {
+        match copied::object(&head.headers) {
             Some((bucket, ..)) if bucket != named => None,
             Some(_) | None => Some(named),
         }
@@ -159,7 +159,7 @@ impl S3sError<'_> {
     fn object(&self, head: &Parts) -> Option<(String, Option<String>)> {
         // If the target has a precondition, the missing object may be the target.
         let certain = !head.headers.contains_key(header::IF_MATCH);
-        if let Some((_, key, version)) = copied_from(&head.headers) {
+        if let Some((_, key, version)) = copied::object(&head.headers) {
             return certain.then_some((key, version));
         }
         if let Some(source) = head.headers.get("x-amz-rename-source") {
@@ -180,19 +180,13 @@ fn named_version(head: &Parts) -> Option<(&'static str, String)> {
     if let Some(marker) = parameter(head, "version-id-marker") {
         return Some(("version-id-marker", marker));
     }
-    let source = || copied_from(&head.headers).and_then(|(.., version)| version);
+    let source = || copied::object(&head.headers).and_then(|(.., version)| version);
     Some(("versionId", parameter(head, "versionId").or_else(source)?))
 }
 
 fn parameter(head: &Parts, name: &str) -> Option<String> {
     let mut pairs = query::pairs(head.uri.query().unwrap_or_default());
     pairs.find(|pair| pair.name == name).map(|pair| pair.value.into_owned())
-}
-
-/// Bucket, key and version of the source of a copy.
-fn copied_from(headers: &HeaderMap) -> Option<(String, String, Option<String>)> {
-    let (bucket, key, version) = copied::object(headers)?;
-    Some((bucket.into(), key.into(), version.map(String::from)))
 }
 
 /// The headers that can cause a 412, as S3 names them, each with the header that overrides it (RFC 9110 §13.2.2).
