@@ -1,11 +1,11 @@
 //! Forwards the requests with which users manage their own access keys to the IAM API, which decides and audits them as
 //! it does for `aws iam`.
 
-use holdfast_gateway::auth::sign::parameters;
 use holdfast_gateway::call::CallerIdentity;
 use holdfast_gateway::http::FrontendBody;
 use holdfast_gateway::iam::IamPermission;
 use holdfast_gateway::query_api::QueryForm;
+use holdfast_gateway_protocol::query::parameters;
 use http::request::Parts;
 use http::{HeaderMap, Request, Response, header};
 

@@ -1,6 +1,6 @@
 //! Converts the page's requests into S3 requests, without the headers that browsers add.
 
-use holdfast_gateway::auth::sign::{parameters, path};
+use holdfast_gateway::auth::sign::path;
 use holdfast_gateway::http::FrontendBody;
 use holdfast_gateway_protocol::query;
 use http::request::Parts;
@@ -103,7 +103,7 @@ pub fn request(method: Method, named: &ObjectQuery, asked: &HeaderMap) -> Result
         return Err(ConsoleError::bad("unsupported HTTP method"));
     }
     let pairs = named.rest.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-    let target = match parameters(pairs) {
+    let target = match query::parameters(pairs) {
         none if none.is_empty() => path(&named.bucket, &named.key),
         query => format!("{}?{query}", path(&named.bucket, &named.key)),
     };

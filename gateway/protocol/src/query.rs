@@ -1,8 +1,13 @@
-//! The pairs of a query string, split and decoded as s3s does it (form encoding: `+` is a space).
+//! The pairs of a query string, split and decoded as s3s does it (form encoding: `+` is a space), and URL encoding.
 
 use std::borrow::Cow;
 
-use percent_encoding::percent_decode_str;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+
+/// The characters that a URL must encode. RFC 3986, section 2.3.
+pub const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+/// Everything but slashes and the unreserved characters of RFC 3986.
+pub const IN_PATH: &AsciiSet = &RESERVED.remove(b'/');
 
 /// One parameter of a query.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,6 +24,13 @@ pub fn pairs(query: &str) -> impl Iterator<Item = QueryPair<'_>> {
         let (name, value) = segment.split_once('=').unwrap_or((segment, ""));
         QueryPair { name: decode(name), value: decode(value) }
     })
+}
+
+/// URL-encodes query parameters.
+pub fn parameters<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
+    let encoded = |text: &'a str| utf8_percent_encode(text, RESERVED);
+    let pairs = pairs.into_iter().map(|(name, value)| format!("{}={}", encoded(name), encoded(value)));
+    pairs.collect::<Vec<_>>().join("&")
 }
 
 fn decode(text: &str) -> Cow<'_, str> {

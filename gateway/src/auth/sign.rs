@@ -2,35 +2,25 @@
 
 use std::sync::Arc;
 
+use holdfast_gateway_protocol::query::{IN_PATH, RESERVED, parameters};
 use holdfast_gateway_protocol::sigv4::{self, SigningScope};
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, header};
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use percent_encoding::utf8_percent_encode;
 use s3s::S3Result;
 use s3s::auth::S3Auth;
 use s3s_sigv4::{AmzDate, EMPTY_STRING_SHA256_HASH, Payload};
 
 use super::keyring::{Keyring, SecretProvider};
 
-/// The percent-encoding set, which leaves only unreserved characters unencoded.
-const PLAIN: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
-const PLAIN_PATH: &AsciiSet = &PLAIN.remove(b'/');
 const UNSIGNED: &str = "UNSIGNED-PAYLOAD";
 
 /// The URL-encoded path `/bucket/key`, or that of the bucket if there is no key.
 pub fn path(bucket: &str, key: &str) -> String {
     match key {
-        "" => format!("/{}", utf8_percent_encode(bucket, PLAIN)),
-        key => format!("/{}/{}", utf8_percent_encode(bucket, PLAIN), utf8_percent_encode(key, PLAIN_PATH)),
+        "" => format!("/{}", utf8_percent_encode(bucket, RESERVED)),
+        key => format!("/{}/{}", utf8_percent_encode(bucket, RESERVED), utf8_percent_encode(key, IN_PATH)),
     }
-}
-
-/// URL-encodes query parameters.
-pub fn parameters<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
-    let pairs = pairs.into_iter();
-    let pairs = pairs
-        .map(|(name, value)| format!("{}={}", utf8_percent_encode(name, PLAIN), utf8_percent_encode(value, PLAIN)));
-    pairs.collect::<Vec<_>>().join("&")
 }
 
 /// Signs with any key in the keyring.

@@ -9,7 +9,6 @@ use http::{HeaderValue, Uri, header};
 use s3s_sigv4::{AmzDate, CredentialV4};
 
 use super::keys::{RootKey, same};
-use super::sign;
 use crate::call::SignedHead;
 
 const CREDENTIAL: &str = "X-Amz-Credential";
@@ -53,7 +52,7 @@ fn in_query(mut head: SignedHead, root: &RootKey) -> Option<Uri> {
 fn with_parameter(uri: &Uri, name: &str, value: &str) -> Option<Uri> {
     let others = uri.query()?.split('&').filter(|one| !query::pairs(one).any(|pair| pair.name == name));
     let target =
-        format!("{}?{}&{}", uri.path(), others.collect::<Vec<_>>().join("&"), sign::parameters([(name, value)]));
+        format!("{}?{}&{}", uri.path(), others.collect::<Vec<_>>().join("&"), query::parameters([(name, value)]));
     let mut parts = uri.clone().into_parts();
     parts.path_and_query = Some(PathAndQuery::try_from(target).ok()?);
     Uri::from_parts(parts).ok()

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use holdfast_gateway_protocol::query::parameters;
 use holdfast_gateway_protocol::secret::SigningSecret;
 use holdfast_gateway_store::outbound::fetch::PostedForm;
 use serde::{Deserialize, Serialize};
@@ -15,7 +16,6 @@ use tokio::time::Instant;
 use super::StsError;
 use super::federated_user::FederatedUser;
 use super::oidc::{OidcConfig, OidcNets, OidcProvider};
-use crate::auth::sign::parameters;
 
 /// How long discovered endpoints are cached.
 const CACHE_TTL: Duration = Duration::from_secs(600);

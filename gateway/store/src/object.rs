@@ -8,12 +8,12 @@ use holdfast_cluster::router::RequestModes;
 use holdfast_gateway_protocol::body::Intake;
 use holdfast_gateway_protocol::checksum;
 use holdfast_gateway_protocol::minio_extension::{EXTRACT_ARCHIVE, extracts};
+use holdfast_gateway_protocol::query::parameters;
 use holdfast_wire::encryption::{KmsChoice, SealedBy};
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{ObjectKey, VersionId};
 use holdfast_wire::object::{Attributes, Checksum, ChecksumAlgorithm, ChecksumKind, Object};
 use holdfast_wire::request::{ListFrom, ListObjects, ListPage, ListVersions, VersionPage};
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::error::StoreError;
 
@@ -42,9 +42,6 @@ pub const SOURCE_MARK: &str = "holdfast-source";
 
 /// What S3 reports for an object that was stored without a `Content-Type`.
 pub const DEFAULT_CONTENT_TYPE: &str = "binary/octet-stream";
-
-/// The characters that a URL must encode. RFC 3986, section 2.3.
-pub(super) const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// An object's plaintext. It ends with an error unless it is complete.
 pub type ByteStream = BoxStream<'static, Result<Bytes, CallError>>;
@@ -280,8 +277,7 @@ pub trait ObjectIndex: Send + Sync {
 
 /// The value of `x-amz-tagging` for these tags, in a form that every store decodes alike.
 pub fn tagging_header(tags: &[(String, String)]) -> String {
-    let encoded = |text| utf8_percent_encode(text, RESERVED);
-    tags.iter().map(|(name, value)| format!("{}={}", encoded(name), encoded(value))).collect::<Vec<_>>().join("&")
+    parameters(tags.iter().map(|(name, value)| (name.as_str(), value.as_str())))
 }
 
 /// The request headers that set an object's system headers, metadata, tags and storage class. The mark of an archive is

@@ -1,13 +1,10 @@
 //! A request to a remote before it is signed. Pure.
 
 use holdfast_gateway_protocol::checksum;
+use holdfast_gateway_protocol::query::{IN_PATH, RESERVED, parameters};
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
-use percent_encoding::{AsciiSet, utf8_percent_encode};
+use percent_encoding::utf8_percent_encode;
 use s3s::{S3Result, s3_error};
-
-use crate::object::RESERVED;
-
-const IN_PATH: &AsciiSet = &RESERVED.remove(b'/');
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OutgoingRequest {
@@ -53,14 +50,8 @@ impl OutgoingRequest {
 
     /// The encoded query including its `?`, or the empty string.
     pub fn query_string(&self) -> String {
-        let mut target = String::new();
-        for (at, (name, value)) in self.query.iter().enumerate() {
-            target.push(if at == 0 { '?' } else { '&' });
-            target.extend(utf8_percent_encode(name, RESERVED));
-            target.push('=');
-            target.extend(utf8_percent_encode(value, RESERVED));
-        }
-        target
+        let pairs = self.query.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        if self.query.is_empty() { String::new() } else { format!("?{}", parameters(pairs)) }
     }
 }
 

@@ -1,15 +1,15 @@
 //! Escapes text for URLs. Pure. Every result is printable ASCII without backslashes, which browsers read as slashes.
 
-use percent_encoding::{AsciiSet, CONTROLS, NON_ALPHANUMERIC, utf8_percent_encode};
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 
-/// Everything but slashes and the unreserved characters of RFC 3986.
-const KEY: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+use crate::query::IN_PATH;
+
 /// The characters that cannot be in any part of a URL.
 const URL: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'<').add(b'>').add(b'\\').add(b'`');
 
 /// Escapes a key, in which no character but the slash has a meaning.
 pub fn key(text: &str) -> String {
-    utf8_percent_encode(text, KEY).to_string()
+    utf8_percent_encode(text, IN_PATH).to_string()
 }
 
 /// Escapes text that already is part of a URL, so `?`, `#` and `%` keep their meaning.

@@ -46,7 +46,7 @@ impl Steps<'_> {
     /// The head of a step for `key`, or for the bucket if that is empty.
     pub fn head(&self, method: Method, key: &str, query: &[(&str, &str)]) -> S3Result<Parts> {
         let (mut parts, ()) = Request::new(()).into_parts();
-        let target = format!("{}?{}", sign::path(self.bucket, key), sign::parameters(query.iter().copied()));
+        let target = format!("{}?{}", sign::path(self.bucket, key), query::parameters(query.iter().copied()));
         (parts.method, parts.uri) = (method, target.parse().map_err(|_| s3_error!(KeyTooLongError))?);
         parts.headers.insert(header::HOST, HOST);
         self.inherit(&mut parts.headers, |name| INHERITED.contains(&name));
@@ -121,7 +121,7 @@ impl Steps<'_> {
         self.inherit(&mut head.headers, |name| OF_SIGNATURE.contains(&name));
         let mut signed = query::pairs(self.call.head.uri.query().unwrap_or_default());
         if let Some(date) = signed.find(|pair| pair.name == "X-Amz-Date") {
-            let target = format!("{}&{}", head.uri, sign::parameters([("X-Amz-Date", &*date.value)]));
+            let target = format!("{}&{}", head.uri, query::parameters([("X-Amz-Date", &*date.value)]));
             head.uri = target.parse().map_err(|_| s3_error!(InvalidURI))?;
         }
         let call = Call::new(id, inspected.operation, self.call.origin, head);
