@@ -25,8 +25,9 @@ pub const CRASHED: &str = "crashed through the fault injection API";
 /// The timeout of a crash or restore command.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
 enum Phase {
+    #[default]
     Running,
     /// A crash was requested, and requests are already rejected.
     Crashing,
@@ -36,6 +37,7 @@ enum Phase {
 }
 
 /// The faults of one node.
+#[derive(Default)]
 pub struct FaultInjector {
     phase: watch::Sender<Phase>,
     /// Mirrors `phase` for readers that only need a flag.
@@ -46,13 +48,6 @@ pub struct FaultInjector {
     delay: Delay,
     /// The state that can be inspected while the node is crashed.
     frozen: Mutex<FrozenGroups>,
-}
-
-impl Default for FaultInjector {
-    fn default() -> Self {
-        let (phase, down, life) = (watch::Sender::new(Phase::Running), Arc::default(), Mutex::default());
-        Self { phase, down, life, gate: NetGate::default(), delay: Delay::default(), frozen: Mutex::default() }
-    }
 }
 
 impl FaultInjector {

@@ -18,11 +18,12 @@ use super::net::{Connection, Listener, Net};
 const IN_FLIGHT: usize = 256 << 10;
 
 /// The network. Cheap to clone; all clones are one network.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct MemoryNet {
     shared: Arc<MemoryNetShared>,
 }
 
+#[derive(Default)]
 struct MemoryNetShared {
     listeners: Mutex<HashMap<String, mpsc::UnboundedSender<AcceptedStream>>>,
     /// Directed pairs of hosts whose bytes are held back.
@@ -46,15 +47,6 @@ struct Pump {
 
 type SharedRoute = Arc<Mutex<Route>>;
 type AcceptedStream = (DuplexStream, SocketAddr);
-
-impl Default for MemoryNet {
-    fn default() -> Self {
-        let cut = watch::channel(HashSet::new()).0;
-        let shared =
-            MemoryNetShared { listeners: Mutex::default(), cut, pumps: Mutex::default(), routes: Mutex::default() };
-        Self { shared: Arc::new(shared) }
-    }
-}
 
 impl MemoryNet {
     /// The network as `host` sees it. Addresses are `HOST:PORT`.

@@ -26,16 +26,11 @@ pub struct RowWeight {
 }
 
 /// Locates the rows of one shard, which must come in key order.
+#[derive(Default)]
 pub struct RowLocator {
     /// The buckets and the open uploads. They precede all rows whose place depends on them.
     context: MemoryEngine,
     placements: Placements,
-}
-
-impl Default for RowLocator {
-    fn default() -> Self {
-        Self { context: MemoryEngine::new(), placements: Placements::default() }
-    }
 }
 
 impl RowLocator {
