@@ -1,11 +1,10 @@
 //! Lets an entry reference a new blob once a majority of the voters has copies, or every voter has its fragment.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
 use holdfast_fragments::direct::CopyReason;
 use holdfast_wire::bucket::AckMode;
-use holdfast_wire::erasure::{CodeWidth, Seat};
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, NodeId};
 use holdfast_wire::planted::PlantedBug;
@@ -82,21 +81,9 @@ impl Recounts {
     }
 }
 
-/// Records which nodes have confirmed their copies of an upload.
-pub fn uploaded(handler: &Handler, blob: BlobQuery, holders: Holders, len: u64) {
-    handler.uploads.insert(blob, holders, len, None);
-}
-
-/// Records which nodes have confirmed their fragments of an upload.
-pub fn uploaded_fragments(
-    handler: &Handler,
-    blob: BlobQuery,
-    holders: Holders,
-    len: u64,
-    k: CodeWidth,
-    seats: BTreeMap<NodeId, Seat>,
-) {
-    handler.uploads.insert(blob, holders, len, Some(DirectPlan { k, seats }));
+/// Records which nodes have confirmed their copies of an upload, or their fragments according to `code`.
+pub fn uploaded(handler: &Handler, blob: BlobQuery, holders: Holders, len: u64, code: Option<DirectPlan>) {
+    handler.uploads.insert(blob, holders, len, code);
 }
 
 /// The permit for an entry that references a new blob.

@@ -85,10 +85,8 @@ pub async fn upload(handler: &Handler, id: GroupId, blob: BlobId, body: Body) ->
     if group.leads() && start.is_recent() {
         let query = BlobQuery { group: id, blob };
         let holders = Holders { nodes: nodes.clone(), start };
-        match plan.ok().filter(|_| left_out.is_none()) {
-            Some(plan) => admission::uploaded_fragments(handler, query, holders, len, plan.k, plan.seats),
-            None => admission::uploaded(handler, query, holders, len),
-        }
+        let code = plan.ok().filter(|_| left_out.is_none());
+        admission::uploaded(handler, query, holders, len, code);
     }
     Ok(Response::Uploaded { holders: nodes })
 }
