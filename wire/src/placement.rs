@@ -126,6 +126,18 @@ impl HashRange {
         (self.first..=self.last).contains(&point)
     }
 
+    /// Whether the ranges leave no gap in the hash space. They may overlap.
+    pub fn covers_all_keys(mut ranges: Vec<HashRange>) -> bool {
+        ranges.sort_by_key(|range| range.first);
+        let mut covered = 0;
+        for range in ranges {
+            if u128::from(range.first) <= covered {
+                covered = covered.max(u128::from(range.last) + 1);
+            }
+        }
+        covered > u128::from(u64::MAX)
+    }
+
     /// `count` ranges of equal size that tile the whole hash space.
     pub fn tile(count: u32) -> Vec<HashRange> {
         let count = u128::from(count.max(1));
@@ -204,6 +216,18 @@ mod tests {
         for text in (0..300).map(|len| "k".repeat(len)) {
             assert_eq!(hash_text(BucketId(7), &text), xxh3_64(&[&7u64.to_le_bytes(), text.as_bytes()].concat()));
         }
+    }
+
+    #[test]
+    fn ranges_cover_all_keys_unless_they_leave_a_gap() {
+        let covers = |ranges: &[(u64, u64)]| {
+            HashRange::covers_all_keys(ranges.iter().map(|&(first, last)| HashRange { first, last }).collect())
+        };
+        assert!(covers(&[(10, u64::MAX), (0, 9)]));
+        assert!(covers(&[(0, u64::MAX), (10, 19)]), "a parent from before its split overlaps its child");
+        assert!(!covers(&[(0, 9), (11, u64::MAX)]));
+        assert!(!covers(&[(0, 9)]));
+        assert!(!covers(&[]));
     }
 
     #[test]

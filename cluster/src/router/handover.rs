@@ -7,6 +7,7 @@ use futures::future::join_all;
 use holdfast_wire::error::CallError;
 use holdfast_wire::handover::{Evidence, Handover, HandoverRequest, Requester};
 use holdfast_wire::id::{GroupId, NodeId};
+use holdfast_wire::placement::HashRange;
 use holdfast_wire::request::{Request, Response};
 use tokio::time::Instant;
 
@@ -96,44 +97,11 @@ impl Router {
             let children = passed.values().filter_map(|handover| Some(handover.last_split?.child));
             untested = children.filter(|child| !passed.contains_key(child)).collect();
         }
-        if covers_everything(passed.values()) {
+        // The ranges may overlap, because a shard may have split between two tests.
+        if HashRange::covers_all_keys(passed.values().filter_map(|handover| handover.range).collect()) {
             return Vec::new();
         }
         let reason = "the shard map is out of date".to_owned();
         vec![(GroupId::ROOT, Err(CallError::Unavailable { reason }))]
-    }
-}
-
-/// Whether the ranges leave no gap. They may overlap, because a shard may have split between two tests.
-fn covers_everything<'a>(handovers: impl Iterator<Item = &'a Handover>) -> bool {
-    let mut ranges: Vec<_> = handovers.filter_map(|handover| handover.range).collect();
-    ranges.sort_unstable_by_key(|range| range.first);
-    let end = ranges.iter().try_fold(0, |next: u128, range| {
-        (u128::from(range.first) <= next).then(|| next.max(u128::from(range.last) + 1))
-    });
-    end == Some(1 << 64)
-}
-
-#[cfg(test)]
-mod tests {
-    use holdfast_wire::placement::HashRange;
-
-    use super::*;
-
-    fn covers(ranges: &[(u64, u64)]) -> bool {
-        let handover = |&(first, last)| {
-            let range = Some(HashRange { first, last });
-            Handover { range, parent: None, last_split: None, pending: None, unverified: Default::default() }
-        };
-        covers_everything(ranges.iter().map(handover).collect::<Vec<_>>().iter())
-    }
-
-    #[test]
-    fn a_gap_between_the_tested_ranges_is_no_pass() {
-        assert!(covers(&[(10, u64::MAX), (0, 9)]));
-        assert!(covers(&[(0, u64::MAX), (10, 19)]), "the parent was tested before its split");
-        assert!(!covers(&[(0, 9), (11, u64::MAX)]));
-        assert!(!covers(&[(0, 9)]));
-        assert!(!covers(&[]));
     }
 }

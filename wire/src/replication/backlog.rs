@@ -49,18 +49,7 @@ impl ReplicationBacklog {
             backlog.shards.push(ShardPosition { range: shard.range, cursor: reader.cursor, last: feed.last });
         }
         backlog.shards.sort_by_key(|shard| shard.range.first);
-        Self::covers_all_keys(backlog.shards.iter().map(|shard| shard.range).collect()).then_some(backlog)
-    }
-
-    pub fn covers_all_keys(mut ranges: Vec<HashRange>) -> bool {
-        ranges.sort_by_key(|range| range.first);
-        let mut covered = 0;
-        for range in ranges {
-            if u128::from(range.first) <= covered {
-                covered = covered.max(u128::from(range.last) + 1);
-            }
-        }
-        covered > u128::from(u64::MAX)
+        HashRange::covers_all_keys(backlog.shards.iter().map(|shard| shard.range).collect()).then_some(backlog)
     }
 
     pub fn is_empty(&self) -> bool {

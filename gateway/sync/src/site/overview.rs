@@ -14,6 +14,7 @@ use holdfast_cluster::router::{RouteError, Router};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::feed::{FeedSelection, ShardFeeds};
 use holdfast_wire::id::BucketId;
+use holdfast_wire::placement::HashRange;
 use holdfast_wire::replication::{ProgressSelection, ReplicationBacklog, ReplicationProgress, SiteRole};
 use holdfast_wire::site::{SiteLink, SiteMember, SiteReading};
 
@@ -61,7 +62,7 @@ impl SiteOverview {
         let mut is_exhaustive = false;
         if before.role.sends() {
             let busy = router.select_feeds(&FeedSelection::Replicating, within).await;
-            is_exhaustive = ReplicationBacklog::covers_all_keys(busy.iter().map(|shard| shard.range).collect());
+            is_exhaustive = HashRange::covers_all_keys(busy.iter().map(|shard| shard.range).collect());
             also.extend(busy.iter().flat_map(|shard| &shard.feeds).map(|feed| feed.bucket));
         }
 
