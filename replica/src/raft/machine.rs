@@ -18,7 +18,7 @@ use super::read_ahead::ReadAhead;
 use super::types::{self, LogId, MemberSets, StoredMembership, Types};
 use crate::file::{Lane, blocking};
 use crate::index::command::Envelope;
-use crate::index::{Applied, CommittedEntry, Effects, Index, IndexError, IndexSnapshot, Installer, Lookup};
+use crate::index::{Applied, CommittedEntry, Effects, Index, IndexSnapshot, Installer, Lookup};
 
 /// A [`Window`] ends once it has this many entries or lookups.
 const WINDOW_SIZE: usize = 64;
@@ -111,12 +111,12 @@ impl Machine {
             }
         };
         self.log.commits.announce(position.index);
-        while self.index.prepare_for(&what).map_err(io_error)? {
+        while self.index.prepare_for(&what).map_err(io::Error::other)? {
             yield_now().await;
         }
 
         let began = Instant::now();
-        let apply = || self.index.apply(position, what).map_err(io_error);
+        let apply = || self.index.apply(position, what).map_err(io::Error::other);
         let (outcome, effects) = if may_wait { blocking(apply)? } else { apply()? };
         let elapsed = began.elapsed();
         self.apply_times.record(elapsed);
@@ -145,10 +145,6 @@ fn command_of((entry, _): &EntryResponder<Types>) -> Option<&[u8]> {
         EntryPayload::Normal(proposal) => Some(&proposal.0[..]),
         EntryPayload::Blank | EntryPayload::Membership(_) => None,
     }
-}
-
-fn io_error(error: IndexError) -> io::Error {
-    io::Error::other(error)
 }
 
 fn meta(applied: &Applied) -> io::Result<SnapshotMetaOf<Types>> {
@@ -194,7 +190,7 @@ impl RaftStateMachine<Types> for Machine {
     async fn install_snapshot(&mut self, meta: &SnapshotMetaOf<Types>, snapshot: SnapshotData) -> io::Result<()> {
         if let SnapshotData::Received(installer) = snapshot {
             self.log.format.need(installer.format().into())?;
-            let applied = installer.finish().map_err(io_error)?;
+            let applied = installer.finish().map_err(io::Error::other)?;
             if applied.position.map(types::log_id) != meta.last_log_id {
                 return Err(io::Error::other("the snapshot's last log id does not match its metadata"));
             }
@@ -228,7 +224,7 @@ impl RaftSnapshotBuilder<Types> for Builder {
         let frozen = self.frozen.take().unwrap_or_else(|| self.index.snapshot());
         // The log may be purged up to a snapshot, so its content must be durable first.
         let index = self.index.clone();
-        self.syncs.run(move || index.persist()).await.map_err(io_error)?;
+        self.syncs.run(move || index.persist()).await.map_err(io::Error::other)?;
         let meta = meta(frozen.applied())?;
         Ok(Snapshot { meta, snapshot: SnapshotData::Frozen(frozen) })
     }
