@@ -14,7 +14,7 @@ pub const PIECES: usize = 2000;
 /// How many of the expiry rows that are due at `now_ms` one command may handle, at most `limit`.
 pub fn expiry(rows: GroupRows<'_>, now_ms: u64, limit: u32) -> Result<u32, IndexError> {
     let (mut count, mut pieces) = (0, 0);
-    let to = key::expiry_from(now_ms.saturating_add(1));
+    let to = key::timed_from(Table::Expiry, now_ms.saturating_add(1));
     for row in rows.range(KeySpace::Records, &key::table(Table::Expiry), &to) {
         count += 1;
         pieces += pieces_of_expiry(rows, &row?.0)?;

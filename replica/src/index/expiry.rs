@@ -73,7 +73,7 @@ impl Index {
         limit: usize,
         buckets: &mut OverdueBuckets,
     ) -> Result<bool, IndexError> {
-        let end = key::expiry_from(now_ms.saturating_add(1));
+        let end = key::timed_from(Table::Expiry, now_ms.saturating_add(1));
         let mut seen = BTreeSet::new();
         for (number, row) in rows.range(KeySpace::Records, &key::table(Table::Expiry), &end).enumerate() {
             if number == limit {

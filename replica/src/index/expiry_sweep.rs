@@ -66,7 +66,7 @@ impl ExpirySweep {
     fn next_row(&self, reader: &IndexReader, now_ms: u64) -> Result<Option<ExpiryKey>, IndexError> {
         let start = key::table(Table::Expiry);
         let from = if self.position.is_empty() { &start[..] } else { &self.position[..] };
-        let to = key::expiry_from(now_ms.saturating_add(1));
+        let to = key::timed_from(Table::Expiry, now_ms.saturating_add(1));
         if from >= &to[..] {
             return Ok(None);
         }

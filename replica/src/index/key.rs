@@ -267,11 +267,6 @@ fn version_at(table: Table, time_ms: u64, bucket: BucketId, key: &[u8], seq: Seq
     suffix(table, &[&time_ms.to_be_bytes(), &bucket.0.to_be_bytes(), &[0], &escape(key), &[0, 0], &group, &index])
 }
 
-/// The first key of [`Table::Expiry`] that is not before this time.
-pub fn expiry_from(time_ms: u64) -> Suffix {
-    suffix(Table::Expiry, &[&time_ms.to_be_bytes()])
-}
-
 /// The prefix of a bucket's expiry rows that are due at this time.
 pub fn expiry_run(time_ms: u64, bucket: BucketId) -> Suffix {
     suffix(Table::Expiry, &[&time_ms.to_be_bytes(), &bucket.0.to_be_bytes()])
@@ -355,7 +350,7 @@ pub fn timed(table: Table, time_ms: u64, id: u128) -> Suffix {
     suffix(table, &[&time_ms.to_be_bytes(), &id.to_be_bytes()])
 }
 
-/// The first key of [`Table::Trash`], [`Table::FinishedAt`] or [`Table::DeletedAt`] that is not older than this.
+/// The first key of a table in the order of time, such as [`Table::Expiry`], that is not before `time_ms`.
 pub fn timed_from(table: Table, time_ms: u64) -> Suffix {
     suffix(table, &[&time_ms.to_be_bytes()])
 }

@@ -84,7 +84,7 @@ impl Index {
         let rows = reader.rows();
         match command {
             Command::Expire { limit } => {
-                let to = key::expiry_from(now_ms.saturating_add(1));
+                let to = key::timed_from(Table::Expiry, now_ms.saturating_add(1));
                 let due = rows.range(KeySpace::Records, &key::table(Table::Expiry), &to);
                 Lookup::of_queue(due.take(*limit as usize), Subject::Expiring)
             }
