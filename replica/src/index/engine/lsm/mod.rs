@@ -51,7 +51,7 @@ use super::{
     Durability, Engine, EngineError, EngineFile, EngineOutage, EngineRow, EngineStats, EngineView, KeyBuffer, KeySpace,
     Mutation, SeekResult, joined,
 };
-use crate::file::FileLock;
+use crate::file::{FileLock, if_exists};
 
 /// Values of at least this many bytes are stored separately from their keys.
 const SEPARATE_FROM: u32 = 1024;
@@ -217,12 +217,10 @@ impl Lsm {
 
     /// Removes the tree in `directory`, if any, and the directory unless it has other files. The tree must not be open.
     pub fn remove(directory: &Path) -> io::Result<()> {
-        let unless_absent =
-            |error: io::Error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) };
-        std::fs::remove_dir_all(directory.join("tree")).or_else(unless_absent)?;
-        std::fs::remove_file(directory.join("lock")).or_else(unless_absent)?;
+        if_exists(std::fs::remove_dir_all(directory.join("tree")))?;
+        if_exists(std::fs::remove_file(directory.join("lock")))?;
 
-        if let Err(error) = std::fs::remove_dir(directory).or_else(unless_absent) {
+        if let Err(error) = if_exists(std::fs::remove_dir(directory)) {
             tracing::info!(path = %directory.display(), %error, "removed an index, but kept its directory");
         }
         Ok(())
