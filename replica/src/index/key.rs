@@ -78,7 +78,7 @@ mod tables;
 
 use std::borrow::Cow;
 
-use holdfast_wire::id::{BlobId, BucketId, GroupId, Seq, UploadId};
+use holdfast_wire::id::{BlobId, BucketId, GroupId, ObjectKey, Seq, UploadId};
 use sha2::{Digest, Sha256};
 
 pub use local::pointer;
@@ -215,6 +215,16 @@ pub fn read_upload_of_part(suffix: &[u8]) -> Option<UploadId> {
 /// The object key in a key that [`version`] or [`deleted`] made.
 pub fn read_version_key(suffix: &[u8]) -> Option<Vec<u8>> {
     unescape(suffix.get(BEFORE_KEY..suffix.len().checked_sub(VERSION_TAIL)?)?)
+}
+
+/// The object key in a key of [`Table::Objects`], [`Table::Uploads`], [`Table::Versions`] or [`Table::Deleted`].
+pub fn read_object_key(table: Table, suffix: &[u8]) -> Option<ObjectKey> {
+    let bytes = match table {
+        Table::Objects => suffix.get(BEFORE_KEY..)?.to_vec(),
+        Table::Uploads => read_upload_key(suffix)?,
+        _ => read_version_key(suffix)?,
+    };
+    String::from_utf8(bytes).ok()?.try_into().ok()
 }
 
 fn unescape(escaped: &[u8]) -> Option<Vec<u8>> {

@@ -188,11 +188,7 @@ fn decode_version(table: Table, suffix: &[u8], value: &[u8]) -> Result<(BlobRefe
         Table::Deleted => (read(suffix, record::decode_deleted(value))?.1, ReferenceKind::Deleted),
         _ => (read(suffix, record::decode_object(value))?, ReferenceKind::Version),
     };
-    let key = match table {
-        Table::Objects => suffix.get(key::BEFORE_KEY..).map(<[u8]>::to_vec),
-        _ => key::read_version_key(suffix),
-    };
-    let key = key.and_then(|key| String::from_utf8(key).ok()?.parse().ok()).ok_or_else(corrupt)?;
+    let key = key::read_object_key(table, suffix).ok_or_else(corrupt)?;
     let bucket = key::read_bucket(suffix).ok_or_else(corrupt)?;
     Ok((BlobReference { bucket, key, named: named(Box::new(object.summary)) }, object.detail.pieces))
 }

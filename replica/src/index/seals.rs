@@ -2,7 +2,7 @@
 
 use holdfast_wire::encryption::rewrap::{BATCH_MAX, Census, SealHolder, SealPage, SealedRecord};
 use holdfast_wire::encryption::{Encryption, SealedBy};
-use holdfast_wire::id::{BucketId, ObjectKey};
+use holdfast_wire::id::BucketId;
 use holdfast_wire::object::Upload;
 
 use super::engine::{KeySpace, behind};
@@ -32,7 +32,9 @@ impl IndexReader {
                     Some((_, None)) => page.plain += 1,
                     Some((_, Some(Encryption { by: SealedBy::Customer, .. }))) => page.customer += 1,
                     Some((holder, Some(seal))) => {
-                        page.records.push(SealedRecord { key: key_of(table, &suffix)?, holder, seal });
+                        let key =
+                            key::read_object_key(table, &suffix).ok_or(IndexError::Corrupt { table: table as u8 })?;
+                        page.records.push(SealedRecord { key, holder, seal });
                     }
                 }
                 bytes += suffix.len() + value.len();
@@ -67,16 +69,6 @@ fn holder_of(
             (!object.summary.marker).then_some((holder, object.detail.seal))
         }
     })
-}
-
-fn key_of(table: Table, suffix: &[u8]) -> Result<ObjectKey, IndexError> {
-    let bytes = match table {
-        Table::Objects => suffix.get(key::BEFORE_KEY..).map(<[u8]>::to_vec),
-        Table::Uploads => key::read_upload_key(suffix),
-        _ => key::read_version_key(suffix),
-    };
-    let text = bytes.and_then(|bytes| String::from_utf8(bytes).ok());
-    text.and_then(|text| text.try_into().ok()).ok_or(IndexError::Corrupt { table: table as u8 })
 }
 
 /// Counts the records of one view page by page, so that the caller can yield in between.

@@ -334,7 +334,7 @@ fn reindex_page(draft: &mut Draft<'_>, bucket: BucketId, limit: u32) -> Result<O
                 schedule_upload(draft, upload.id, &place);
             }
             _ => {
-                let key = key_of(table, &suffix).ok_or(IndexError::Corrupt { table: table as u8 })?;
+                let key = key::read_object_key(table, &suffix).ok_or(IndexError::Corrupt { table: table as u8 })?;
                 let object = read(&suffix, record::decode_object(&value))?;
                 schedule(draft, bucket, &key, &object);
             }
@@ -345,12 +345,4 @@ fn reindex_page(draft: &mut Draft<'_>, bucket: BucketId, limit: u32) -> Result<O
     }
     draft.put(progress_key, &progress);
     Ok(Some(count))
-}
-
-fn key_of(table: Table, suffix: &[u8]) -> Option<ObjectKey> {
-    let bytes = match table {
-        Table::Objects => suffix.get(key::BEFORE_KEY..)?.to_vec(),
-        _ => key::read_version_key(suffix)?,
-    };
-    String::from_utf8(bytes).ok()?.try_into().ok()
 }
