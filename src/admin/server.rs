@@ -14,7 +14,8 @@ use http::{HeaderMap, Method, Request, Response, StatusCode, header};
 use super::audit::{self, AdminCaller, LateOutcome};
 use super::context::Admin;
 use super::route::{Route, RouteRequest};
-use crate::config::{Secret, peers};
+use crate::config::Secret;
+use crate::config::console::is_local;
 use crate::http::{Access, HttpBody, HttpHandler, error};
 
 /// The message of status 405.
@@ -156,6 +157,5 @@ pub fn bearer(headers: &HeaderMap) -> Option<&[u8]> {
 
 /// Prevents DNS rebinding: a browser sends the page's own host name, even if that name resolves to this machine.
 fn host_is_loopback(headers: &HeaderMap) -> bool {
-    let Some(host) = headers.get(header::HOST).and_then(|host| host.to_str().ok()) else { return false };
-    peers::is_loopback(host) || peers::is_loopback(&format!("{host}:80"))
+    headers.get(header::HOST).and_then(|host| host.to_str().ok()).is_some_and(is_local)
 }
