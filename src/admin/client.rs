@@ -80,8 +80,7 @@ impl AdminClient {
     }
 
     pub async fn status(&self) -> Result<ClusterStatus, ClientError> {
-        let reply = self.call(Method::GET, "/v1/cluster", Bytes::new()).await?;
-        serde_json::from_slice(&reply).map_err(|_| self.unexpected_response())
+        self.get("/v1/cluster").await
     }
 
     /// Posts `body` to `path` and discards the response.
