@@ -120,7 +120,7 @@ fn describe_times(nodes: &[NodeView], times: &BTreeMap<u64, ShownTime>) -> Strin
     described.collect::<Vec<_>>().join("; ")
 }
 
-fn date_of(unix_ms: u64) -> String {
+pub(super) fn date_of(unix_ms: u64) -> String {
     date((unix_ms / 1000).cast_signed())
 }
 

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::clocks::date_of;
 use super::drain::DrainProgress;
 use super::{ClusterStatus, NodeLoad, NodeView, ProblemKind, RaftGroupView, drain};
-use crate::tls::date;
 
 /// A disk is reported if less than 1/N of it is free.
 pub(super) const DISK_PART: u64 = 20;
@@ -151,7 +151,7 @@ impl ClusterStatus {
     fn diagnose_copies(&mut self) {
         let mut alike: BTreeMap<(usize, usize, String), Vec<String>> = BTreeMap::new();
         for group in self.groups.iter().filter(|group| !group.voters.is_empty() && group.copies < group.copies_wanted) {
-            let since = group.short_since_ms.map_or(String::new(), moment);
+            let since = group.short_since_ms.map_or(String::new(), date_of);
             alike.entry((group.copies, group.copies_wanted, since)).or_default().push(group.title());
         }
         for ((copies, wanted, since), groups) in alike {
@@ -163,7 +163,7 @@ impl ClusterStatus {
     /// Reports full disks, and which writes are rejected as a result.
     fn diagnose_disks(&mut self) {
         let full: Vec<NodeView> = self.nodes.iter().filter(|node| node.alive && node.full).cloned().collect();
-        let Some(since) = full.iter().filter_map(|node| node.full_since_ms).max().map(moment) else { return };
+        let Some(since) = full.iter().filter_map(|node| node.full_since_ms).max().map(date_of) else { return };
         let disks: Vec<&str> = full.iter().map(|node| &node.name[..]).collect();
         let disks = disks.join(", ");
         let room = |group: &RaftGroupView| {
@@ -291,8 +291,4 @@ impl ClusterStatus {
             }
         }
     }
-}
-
-fn moment(unix_ms: u64) -> String {
-    date((unix_ms / 1000) as i64)
 }

@@ -9,7 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::ClusterStatus;
-use crate::tls::date;
+use super::clocks::date_of;
 
 /// A node that is down, or that an empty one has replaced, and that still votes in some groups. The figures can be 20
 /// seconds old. The totals begin again when the root group elects another leader.
@@ -70,7 +70,7 @@ impl fmt::Display for RebuildNote<'_> {
         )?;
         match (self.0.bytes_per_second, self.0.expected_end_ms) {
             (Some(rate), Some(end_ms)) => {
-                let (left, end) = (Duration::from_millis(end_ms - now_ms), date((end_ms / 1000) as i64));
+                let (left, end) = (Duration::from_millis(end_ms - now_ms), date_of(end_ms));
                 write!(f, "at {}/s it ends in about {} ({end})", HumanBytes(rate), HumanDuration(left))
             }
             (Some(rate @ 1..), None) => {
