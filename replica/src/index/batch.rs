@@ -4,7 +4,6 @@
 use super::IndexError;
 use super::apply::BATCH_SIZE;
 use super::deleted;
-use super::engine::KeySpace;
 use super::key::{self, ExpiryKey, ExpiryKind, Table};
 use super::rows::GroupRows;
 
@@ -14,8 +13,7 @@ pub const PIECES: usize = 2000;
 /// How many of the expiry rows that are due at `now_ms` one command may handle, at most `limit`.
 pub fn expiry(rows: GroupRows<'_>, now_ms: u64, limit: u32) -> Result<u32, IndexError> {
     let (mut count, mut pieces) = (0, 0);
-    let to = key::timed_from(Table::Expiry, now_ms.saturating_add(1));
-    for row in rows.range(KeySpace::Records, &key::table(Table::Expiry), &to) {
+    for row in rows.older_than(Table::Expiry, now_ms.saturating_add(1)) {
         count += 1;
         pieces += pieces_of_expiry(rows, &row?.0)?;
         if count == limit || pieces >= PIECES {
@@ -46,8 +44,7 @@ fn pieces_at(rows: GroupRows<'_>, suffix: &[u8]) -> Result<Option<usize>, IndexE
 /// none. Objects that were deleted in the same millisecond cannot be separated.
 pub fn forget(rows: GroupRows<'_>, before_ms: u64, limit: usize) -> Result<Option<u64>, IndexError> {
     let (mut end_ms, mut pieces) = (None, 0);
-    let to = key::timed_from(Table::DeletedAt, before_ms);
-    for row in rows.range(KeySpace::Records, &key::table(Table::DeletedAt), &to).take(limit.min(BATCH_SIZE)) {
+    for row in rows.older_than(Table::DeletedAt, before_ms).take(limit.min(BATCH_SIZE)) {
         let (time_ms, object) = deleted::resolve_time_row(rows, &row?.0)?;
         end_ms = Some(time_ms + 1);
         pieces += object.detail.pieces.len();

@@ -73,9 +73,8 @@ impl Index {
         limit: usize,
         buckets: &mut OverdueBuckets,
     ) -> Result<bool, IndexError> {
-        let end = key::timed_from(Table::Expiry, now_ms.saturating_add(1));
         let mut seen = BTreeSet::new();
-        for (number, row) in rows.range(KeySpace::Records, &key::table(Table::Expiry), &end).enumerate() {
+        for (number, row) in rows.older_than(Table::Expiry, now_ms.saturating_add(1)).enumerate() {
             if number == limit {
                 return Ok(false);
             }

@@ -9,7 +9,6 @@ use holdfast_wire::request::Write;
 
 use super::apply::BATCH_SIZE;
 use super::command::Command;
-use super::engine::KeySpace;
 use super::key::{self, ExpiryKey, ExpiryKind, Table};
 use super::rows::{GroupRow, GroupRows};
 use super::{Index, IndexError, versions};
@@ -84,8 +83,7 @@ impl Index {
         let rows = reader.rows();
         match command {
             Command::Expire { limit } => {
-                let to = key::timed_from(Table::Expiry, now_ms.saturating_add(1));
-                let due = rows.range(KeySpace::Records, &key::table(Table::Expiry), &to);
+                let due = rows.older_than(Table::Expiry, now_ms.saturating_add(1));
                 Lookup::of_queue(due.take(*limit as usize), Subject::Expiring)
             }
             Command::ExpireRuns(runs) => {
@@ -95,8 +93,7 @@ impl Index {
                 Lookup::of_queue(due, Subject::Expiring)
             }
             Command::Forget { before_ms } => {
-                let to = key::timed_from(Table::DeletedAt, *before_ms);
-                let due = rows.range(KeySpace::Records, &key::table(Table::DeletedAt), &to);
+                let due = rows.older_than(Table::DeletedAt, *before_ms);
                 Lookup::of_queue(due.take(BATCH_SIZE), Subject::Retained)
             }
             Command::TrimHistory { bucket } => self.trim_lookups(rows, *bucket, now_ms),

@@ -140,8 +140,7 @@ impl IndexReader {
 
     /// Whether a `Collect` command with this time would remove a row.
     pub fn is_collectable(&self, before_ms: u64) -> Result<bool, IndexError> {
-        let first =
-            |table| self.rows().range(KeySpace::Records, &key::table(table), &key::timed_from(table, before_ms)).next();
+        let first = |table| self.rows().older_than(table, before_ms).next();
         Ok(first(Table::Trash).or_else(|| first(Table::FinishedAt)).transpose()?.is_some())
     }
 

@@ -14,7 +14,6 @@ use holdfast_wire::request::TrailingField;
 use holdfast_wire::site::{SiteLink, SiteSettings};
 
 use super::delivery::Deliveries;
-use super::engine::KeySpace;
 use super::key::{self, Table};
 use super::reader::IndexReader;
 use super::rows::read;
@@ -83,8 +82,7 @@ impl IndexReader {
 
     /// Whether a standby's marks or staged uploads have expired by `now_ms`.
     pub fn has_expired_marks(&self, now_ms: u64) -> Result<bool, IndexError> {
-        let (from, to) = (key::table(Table::MarksAt), key::timed_from(Table::MarksAt, now_ms.saturating_add(1)));
-        Ok(self.rows().range(KeySpace::Records, &from, &to).next().transpose()?.is_some())
+        Ok(self.rows().older_than(Table::MarksAt, now_ms.saturating_add(1)).next().transpose()?.is_some())
     }
 }
 

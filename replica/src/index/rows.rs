@@ -96,6 +96,11 @@ impl<'a> GroupRows<'a> {
         self.range(KeySpace::Records, prefix, &super::engine::behind(prefix))
     }
 
+    /// The records of a table in the order of time, such as [`Table::Expiry`], that are before `before_ms`.
+    pub fn older_than(self, table: Table, before_ms: u64) -> impl Iterator<Item = GroupRow> + Send + use<'a> {
+        self.range(KeySpace::Records, &key::table(table), &key::timed_from(table, before_ms))
+    }
+
     fn end(&self, to: &[u8]) -> KeyBuffer {
         if to.is_empty() { super::engine::behind(&self.prefix).into() } else { self.whole(to) }
     }

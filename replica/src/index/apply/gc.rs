@@ -5,7 +5,6 @@ use holdfast_wire::id::{BlobId, UploadId};
 use super::draft::Draft;
 use crate::index::IndexError;
 use crate::index::command::CommandOutcome;
-use crate::index::engine::KeySpace;
 use crate::index::key::{self, Table};
 
 /// The maximum number of rows of each kind that one command deletes.
@@ -26,7 +25,7 @@ pub fn collect(draft: &mut Draft<'_>, before_ms: u64) -> Result<CommandOutcome, 
 fn older(draft: &Draft<'_>, table: Table, before_ms: u64) -> Result<Vec<(u64, u128)>, IndexError> {
     draft
         .before()
-        .range(KeySpace::Records, &key::table(table), &key::timed_from(table, before_ms))
+        .older_than(table, before_ms)
         .take(BATCH_SIZE)
         .map(|row| key::read_timed(&row?.0).ok_or(IndexError::Corrupt { table: table as u8 }))
         .collect()

@@ -147,8 +147,7 @@ fn versions_behind(
 
 /// Processes at most `limit` expiry rows that are due.
 pub fn expire(draft: &mut Draft<'_>, limit: u32) -> Result<CommandOutcome, IndexError> {
-    let to = key::timed_from(Table::Expiry, draft.place.now_ms.saturating_add(1));
-    let rows = draft.before().range(KeySpace::Records, &key::table(Table::Expiry), &to).take(limit as usize);
+    let rows = draft.before().older_than(Table::Expiry, draft.place.now_ms.saturating_add(1)).take(limit as usize);
     let rows = rows.map(|row| Ok(row?.0)).collect::<Result<Vec<_>, IndexError>>()?;
     let more = rows.len() == limit as usize;
     expire_rows(draft, rows, more)

@@ -22,7 +22,6 @@ use super::{ApplyError, copy, feed, held, history, lock, version};
 use crate::index::IndexError;
 use crate::index::command::CommandOutcome;
 use crate::index::deleted::is_superseded;
-use crate::index::engine::KeySpace;
 use crate::index::key::{self, ExpiryKey, ExpiryKind, Table};
 use crate::index::purged::{Purge, PurgedObject};
 use crate::index::record::{self, DeletionRecord};
@@ -110,8 +109,7 @@ pub fn restore(
 /// Purges retained objects that were deleted before `before_ms`.
 pub fn forget(draft: &mut Draft<'_>, before_ms: u64) -> Result<CommandOutcome, IndexError> {
     let corrupt = || IndexError::Corrupt { table: Table::DeletedAt as u8 };
-    let to = key::timed_from(Table::DeletedAt, before_ms);
-    let rows = draft.before().range(KeySpace::Records, &key::table(Table::DeletedAt), &to).take(BATCH_SIZE);
+    let rows = draft.before().older_than(Table::DeletedAt, before_ms).take(BATCH_SIZE);
     let mut objects = Vec::new();
     for row in rows {
         let ExpiryKey { bucket, what, .. } = key::read_expiry(&row?.0).ok_or_else(corrupt)?;

@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 use crate::index::IndexError;
 use crate::index::apply::{ApplyError, Draft, multipart};
 use crate::index::command::CommandOutcome;
-use crate::index::engine::KeySpace;
 use crate::index::key::{self, ExpiryKey, ExpiryKind, Table};
 use crate::index::record::UploadPosition;
 
@@ -57,8 +56,7 @@ pub fn limit_staging(draft: &mut Draft<'_>, bucket: BucketId, upload: UploadId) 
 /// Removes marks and staged uploads that have expired. A mark that was renewed is scheduled again.
 pub fn clear(draft: &mut Draft<'_>) -> Result<CommandOutcome, IndexError> {
     let now_ms = draft.place.now_ms;
-    let (from, to) = (key::table(Table::MarksAt), key::timed_from(Table::MarksAt, now_ms + 1));
-    for row in draft.before().range(KeySpace::Records, &from, &to).take(BATCH_SIZE) {
+    for row in draft.before().older_than(Table::MarksAt, now_ms + 1).take(BATCH_SIZE) {
         let (suffix, _) = row?;
         draft.remove(suffix.to_vec());
         let corrupt = IndexError::Corrupt { table: Table::MarksAt as u8 };
