@@ -17,7 +17,7 @@ use super::core::{LatencyClass, RouterCore};
 use super::leader::LeaderRequest;
 use super::progress::RequestNeeds;
 use super::query::ReplicaQuery;
-use super::{RouteError, Router, metrics};
+use super::{RouteError, Router};
 
 /// How long a refresh may delay the request that triggers it.
 const REFRESH_TIMEOUT: Duration = Duration::from_millis(250);
@@ -102,12 +102,8 @@ impl RouterCore {
     }
 
     pub(super) async fn lead_root(&self, root: RootRequest) -> Result<Response, RouteError> {
-        metrics::count(&self.metrics.writes);
-        let request = &Request::Root(root);
-        let call = |link, _, within| async move {
-            self.call(&link, request.clone(), Body::empty(), within).await.map(|(response, ..)| response)
-        };
-        Ok(self.follow_leader(self.to_root_leader(), call).await.map_err(|error| self.route_error(error))?.response)
+        let request = |_, _| Request::Root(root.clone());
+        Ok(self.lead(self.to_root_leader(), &request).await?.response)
     }
 
     pub(super) async fn changed_bucket(&self, root: RootRequest) -> Result<Arc<Bucket>, RouteError> {
