@@ -105,9 +105,7 @@ impl LinkedSite<'_, '_> {
 
     pub(super) fn release(&mut self, from: ClusterId, complete_ms: &BTreeMap<BucketName, u64>) -> Decision {
         self.require(&[SiteRole::Standby])?;
-        if self.link.partner != Some(from) {
-            return Err(SiteRefusal::OtherPartner.into());
-        }
+        self.require_partner(from)?;
         self.link.held.retain(|name, held_ms| complete_ms.get(name).is_none_or(|complete_ms| *complete_ms <= *held_ms));
         Ok(())
     }

@@ -153,6 +153,10 @@ impl<'d, 'a> LinkedSite<'d, 'a> {
         }
     }
 
+    fn require_partner(&self, cluster: ClusterId) -> Decision {
+        if self.link.partner == Some(cluster) { Ok(()) } else { Err(SiteRefusal::OtherPartner.into()) }
+    }
+
     /// Makes a new version of the settings.
     fn touch(&mut self) {
         if self.link.role.sends() && self.link.is_in_sync() {
@@ -262,9 +266,7 @@ impl<'d, 'a> LinkedSite<'d, 'a> {
 
     fn confirm(&mut self, SiteConfirmation { standby, version, read_ms, partners }: SiteConfirmation) -> Decision {
         self.require(&[SiteRole::Primary, SiteRole::Demoting])?;
-        if self.link.partner != Some(standby) {
-            return Err(SiteRefusal::OtherPartner.into());
-        }
+        self.require_partner(standby)?;
         if version.era != self.link.era || version > self.link.version() {
             return Err(SiteRefusal::EraOver(version.era).into());
         }

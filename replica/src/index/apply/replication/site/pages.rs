@@ -155,9 +155,7 @@ impl LinkedSite<'_, '_> {
 
     pub(super) fn set_copies(&mut self, standby: ClusterId, partners: Vec<(BucketId, BucketId)>) -> Decision {
         self.require(&[SiteRole::Primary, SiteRole::Demoting])?;
-        if self.link.partner != Some(standby) {
-            return Err(SiteRefusal::OtherPartner.into());
-        }
+        self.require_partner(standby)?;
         partners.into_iter().try_for_each(|(bucket, copy)| self.set_partner(bucket, standby, copy))
     }
 

@@ -76,9 +76,7 @@ impl LinkedSite<'_, '_> {
 
     pub(super) fn confirm_report(&mut self, standby: ClusterId, era: Era, time_ms: Option<u64>) -> Decision {
         self.require_sender(era)?;
-        if self.link.partner != Some(standby) {
-            return Err(SiteRefusal::OtherPartner.into());
-        }
+        self.require_partner(standby)?;
 
         if time_ms.is_none() {
             self.progress.forget_reports();

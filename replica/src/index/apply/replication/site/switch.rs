@@ -54,9 +54,7 @@ impl LinkedSite<'_, '_> {
         if self.link.is_waiting() {
             return Ok(());
         }
-        if self.link.partner != Some(from) {
-            return Err(SiteRefusal::OtherPartner.into());
-        }
+        self.require_partner(from)?;
         self.notice(version.era)?;
         if self.link.role == SiteRole::Standby && version.era == self.link.era {
             self.link.contact_ms = Some(self.now_ms());
