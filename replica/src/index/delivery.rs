@@ -15,9 +15,9 @@ use holdfast_wire::replication::{DeliveryState, Era, IN_PROGRESS, READER, Replic
 
 use super::feed::{Cursor, Feed};
 use super::key::{self, ExpiryKind, Table};
-use super::rows::{GroupRows, read};
+use super::rows::{GroupRows, decode};
 use super::site::bucket_with_feed;
-use super::{IndexError, record, versions};
+use super::{IndexError, versions};
 
 /// The longest backlog that is searched for the changes of a key. A longer one may concern any key.
 const SEARCHED_MAX: u64 = 500;
@@ -63,8 +63,7 @@ impl<'a> Deliveries<'a> {
         if feed.parked(cursor.id).rows > 0
             && let Some(row) = self.rows.under(&key::feed::parked_of(self.bucket.id, cursor.id, Some(key))).next()
         {
-            let (suffix, value) = row?;
-            let ParkedChange { error, .. } = read(&suffix, record::decode(&value))?;
+            let ParkedChange { error, .. } = decode(row)?;
             let has_failed = !error.is_empty() && error != IN_PROGRESS;
             return Ok(if has_failed { DeliveryState::Failed } else { DeliveryState::Pending });
         }

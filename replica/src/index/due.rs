@@ -10,7 +10,7 @@ use super::IndexError;
 use super::apply::due_of;
 use super::key::{self, ExpiryKey, ExpiryKind, Table};
 use super::record::{self, UploadPosition};
-use super::rows::{GroupRows, read};
+use super::rows::{GroupRows, decode, read};
 
 /// The maximum number of rows that one preview reads, including those of other buckets.
 const ROWS_MAX: usize = 200_000;
@@ -117,8 +117,7 @@ fn upload(
     let Some(first_ms) = lifecycle.upload(place.key.as_str(), place.initiated_ms) else { return Ok(None) };
     let mut size = 0;
     for row in rows.under(&key::by_upload(Table::Parts, id)) {
-        let (suffix, value) = row?;
-        let part: holdfast_wire::object::Part = read(&suffix, record::decode(&value))?;
+        let part: holdfast_wire::object::Part = decode(row)?;
         size += part.size;
     }
     let due_ms = time_ms.max(first_ms);

@@ -17,7 +17,7 @@ use holdfast_wire::identity::{
 use serde::{Deserialize, Serialize};
 
 use super::key::{self, Suffix, Table};
-use super::rows::{GroupRows, read};
+use super::rows::{GroupRows, decode};
 use super::{Index, IndexError, record};
 
 /// The size in bytes above which the record is replaced by rows. It holds about 1,000 users with one key each.
@@ -112,8 +112,7 @@ pub fn load(rows: GroupRows<'_>) -> Result<(Identities, IdentityLayout), IndexEr
     }
     let (mut identities, mut groups) = (Identities::default(), BTreeMap::<String, UserGroup>::new());
     for row in rows.under(&key::table(Table::IdentityRows)) {
-        let (suffix, value) = row?;
-        match read(&suffix, record::decode::<IdentityRow>(&value))? {
+        match decode::<IdentityRow>(row)? {
             IdentityRow::Version(version) => identities.version = version,
             IdentityRow::User(name, user) => identities.users.insert(name, user),
             IdentityRow::Group(name, policies) => groups.entry(name).or_default().policies = policies,

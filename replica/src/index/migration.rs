@@ -7,7 +7,7 @@ use super::engine::{KeySpace, behind};
 use super::key::{self, BEFORE_KEY, Table};
 use super::page::{just_behind, text};
 use super::reader::IndexReader;
-use super::rows::{GroupRow, read};
+use super::rows::{GroupRow, decode, read};
 use super::{IndexError, record};
 
 const CORRUPT: IndexError = IndexError::Corrupt { table: Table::KeyStates as u8 };
@@ -18,8 +18,7 @@ impl IndexReader {
         let prefix = bucket.map_or(key::table(Table::Migrations), |bucket| key::bucket(Table::Migrations, bucket));
         let mut migrations = Vec::new();
         for row in self.rows().under(&prefix) {
-            let (suffix, value) = row?;
-            let found: Migration = read(&suffix, record::decode(&value))?;
+            let found: Migration = decode(row)?;
             if bucket.is_some() || !(found.rests() && found.origin.stage.has_ended()) {
                 migrations.push(found);
             }

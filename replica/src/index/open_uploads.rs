@@ -6,8 +6,8 @@ use holdfast_wire::id::{BucketId, UploadId};
 use holdfast_wire::object::{Part, Upload};
 
 use super::key::{self, Table};
-use super::record::{self, UploadPosition};
-use super::rows::{GroupRow, GroupRows, read};
+use super::record::UploadPosition;
+use super::rows::{GroupRows, decode};
 use super::{Index, IndexError};
 
 /// The number of uploads and parts that the removal of a bucket can abort without delaying the shard's other writes.
@@ -32,11 +32,6 @@ pub fn of(rows: GroupRows<'_>, bucket: BucketId) -> impl Iterator<Item = Result<
         });
         parts.into_iter().flatten().chain(iter::once(upload))
     })
-}
-
-fn decode<T: serde::de::DeserializeOwned>(row: GroupRow) -> Result<T, IndexError> {
-    let (suffix, value) = row?;
-    read(&suffix, record::decode(&value))
 }
 
 impl Index {

@@ -13,7 +13,7 @@ use super::IndexError;
 use super::engine::{KeySpace, behind};
 use super::key::{self, BEFORE_KEY, Suffix, Table};
 use super::record::{self, UploadPosition};
-use super::rows::{GroupRow, GroupRows, OpenRows, read};
+use super::rows::{GroupRow, GroupRows, OpenRows, decode, read};
 
 /// The number of rows of a common prefix that are read before the listing seeks past it.
 const WALK: usize = 8;
@@ -74,8 +74,7 @@ pub fn uploads(rows: GroupRows<'_>, list: &ListUploads) -> Result<UploadPage, In
     };
     let mut walk = RowCursor::new(rows, start, behind(&first));
     while let Some(row) = walk.next() {
-        let (suffix, value) = row?;
-        let upload: Upload = read(&suffix, record::decode(&value))?;
+        let upload: Upload = decode(row)?;
         if upload.owner == STAGING {
             continue;
         }

@@ -16,19 +16,14 @@ use holdfast_wire::site::{SiteLink, SiteSettings};
 use super::delivery::Deliveries;
 use super::key::{self, Table};
 use super::reader::IndexReader;
-use super::rows::read;
+use super::rows::decode;
 use super::site::bucket_in;
-use super::{Index, IndexError, record, versions};
+use super::{Index, IndexError, versions};
 
 impl IndexReader {
     /// Root: the stored progress of all replicated buckets.
     pub(super) fn stored_replications(&self) -> Result<Vec<ReplicationProgress>, IndexError> {
-        let mut records = Vec::new();
-        for row in self.rows().under(&key::table(Table::Replications)) {
-            let (suffix, value) = row?;
-            records.push(read(&suffix, record::decode(&value))?);
-        }
-        Ok(records)
+        self.rows().under(&key::table(Table::Replications)).map(decode).collect()
     }
 
     /// The newest version of a key and the named ones.

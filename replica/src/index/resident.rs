@@ -19,7 +19,7 @@ use super::feed::Feed;
 use super::identities::{self, IdentityLayout};
 use super::key::{self, Table};
 use super::record::{self, Lineage, RetainedUsage, RootRecord, ShardRecord, Splits, Usage};
-use super::rows::{GroupRows, StoredBuckets, read};
+use super::rows::{GroupRows, StoredBuckets, decode, read};
 use super::site::{ChangeLog, MemberIndex, ProgressIndex, ProgressKeys, TermRecord};
 use super::{IndexError, history};
 
@@ -135,8 +135,7 @@ impl Resident {
             ..ResidentChanges::default()
         };
         for row in rows.under(&key::table(Table::Buckets)) {
-            let (suffix, value) = row?;
-            let bucket: Bucket = read(&suffix, record::decode(&value))?;
+            let bucket: Bucket = decode(row)?;
             changes.buckets.insert(bucket.id, Some(Arc::new(bucket)));
         }
         for row in rows.under(&key::table(Table::Usage)) {
@@ -152,8 +151,7 @@ impl Resident {
             changes.histories.insert(bucket, Some(history));
         }
         for row in rows.under(&key::table(Table::Replications)) {
-            let (suffix, value) = row?;
-            let progress: ReplicationProgress = read(&suffix, record::decode(&value))?;
+            let progress: ReplicationProgress = decode(row)?;
             changes.replications.insert(progress.bucket, Some(ProgressKeys::of(&progress)));
         }
         let mut resident = Self::default();

@@ -115,6 +115,12 @@ fn stripped(row: EngineRow) -> GroupRow {
     Ok((key.slice(PREFIX..), value))
 }
 
+/// Decodes the value of a row whose key is not needed.
+pub fn decode<T: DeserializeOwned>(row: GroupRow) -> Result<T, IndexError> {
+    let (suffix, value) = row?;
+    read(&suffix, record::decode(&value))
+}
+
 /// Converts a decoding failure into an error that names the row's table.
 pub fn read<T>(suffix: &[u8], decoded: Result<T, RecordDecodeError>) -> Result<T, IndexError> {
     decoded.map_err(|RecordDecodeError| IndexError::Corrupt { table: suffix.first().copied().unwrap_or(0) })

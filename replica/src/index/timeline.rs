@@ -12,8 +12,8 @@ use holdfast_wire::site::SiteLink;
 
 use super::key::{self, Table};
 use super::reader::IndexReader;
-use super::rows::read;
-use super::{Index, IndexError, record};
+use super::rows::decode;
+use super::{Index, IndexError};
 
 impl IndexReader {
     pub(super) fn timeline_end(&self) -> Result<Option<TimelinePosition>, IndexError> {
@@ -52,8 +52,7 @@ impl Index {
 
         let mut positions = Vec::new();
         for row in self.reader().rows().under(&key::replication::witnessed_in(scope)) {
-            let (suffix, value) = row?;
-            let stored: WitnessedPositions = read(&suffix, record::decode(&value))?;
+            let stored: WitnessedPositions = decode(row)?;
             if stored.pairing == pairing {
                 positions.extend(stored.positions);
             }

@@ -17,8 +17,8 @@ use super::{ApplyError, feed, held, lifecycle, lock, version};
 use crate::index::IndexError;
 use crate::index::key::{self, Table};
 use crate::index::open_uploads::{self, OpenRow};
-use crate::index::record::{self, FinishedUpload, UploadPosition};
-use crate::index::rows::read;
+use crate::index::record::{FinishedUpload, UploadPosition};
+use crate::index::rows::decode;
 
 /// The minimum size in bytes of every part but the last (S3 API reference, "Amazon S3 multipart upload limits").
 pub const PART_MIN: u64 = 5 << 20;
@@ -317,8 +317,7 @@ fn parts(draft: &Draft<'_>, upload: UploadId) -> Result<BTreeMap<u16, Part>, Ind
         .before()
         .under(&key::by_upload(Table::Parts, upload))
         .map(|row| {
-            let (suffix, value) = row?;
-            let part: Part = read(&suffix, record::decode(&value))?;
+            let part: Part = decode(row)?;
             Ok((part.number, part))
         })
         .collect()
