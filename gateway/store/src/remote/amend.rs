@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_gateway_protocol::checksum::ChecksumHasher;
+use holdfast_gateway_protocol::checksum;
+use holdfast_gateway_protocol::document::lock::mode_name;
 use holdfast_gateway_protocol::xml::stored;
-use holdfast_wire::lock::{LockMode, Retention};
+use holdfast_wire::lock::Retention;
 use holdfast_wire::object::ChecksumAlgorithm;
 use http::{HeaderName, HeaderValue, Method, header};
 use s3s::S3ErrorCode;
@@ -68,10 +69,7 @@ impl RemoteObjects {
 pub(super) fn retention_text(retention: Retention) -> (&'static str, String) {
     let until = OffsetDateTime::from_unix_timestamp_nanos(i128::from(retention.until_ms) * 1_000_000);
     let until = until.ok().and_then(|until| until.format(&Rfc3339).ok()).unwrap_or_default();
-    match retention.mode {
-        LockMode::Governance => ("GOVERNANCE", until),
-        LockMode::Compliance => ("COMPLIANCE", until),
-    }
+    (mode_name(retention.mode), until)
 }
 
 /// Sends a request with an XML document, which may be empty, and returns the body of the response.
@@ -82,10 +80,8 @@ pub(super) async fn exchange(
     limit: Duration,
 ) -> Result<Bytes, StoreError> {
     if !document.is_empty() {
-        let mut md5 = ChecksumHasher::new(ChecksumAlgorithm::Md5);
-        md5.update(document.as_bytes());
         request = request.header(header::CONTENT_TYPE, HeaderValue::from_static("application/xml"));
-        request = request.with_md5(&md5.finish());
+        request = request.with_md5(&checksum::of(ChecksumAlgorithm::Md5, document.as_bytes()));
     }
     let response = store.send(&request, RequestPayload::Whole(document.into()), limit).await?;
     Ok(response.document().await?.1)
