@@ -48,10 +48,8 @@ impl DirectoryStore {
             let Some(directory) = directories.pop() else { return Ok(None) };
             let (files, path) = (self.files.clone(), self.root.join(&directory));
             let failed = failed(&path);
-            let entries = match self.lane.run(move || files.read_dir(&path)).await {
-                Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
-                entries => entries.map_err(failed)?,
-            };
+            let entries = self.lane.run(move || files.read_dir(&path)).await;
+            let entries = file::if_exists(entries).map_err(failed)?.unwrap_or_default();
 
             let mut page = Vec::new();
             for entry in entries {
@@ -102,10 +100,8 @@ impl BackupStore for DirectoryStore {
         let path = self.root.join(name);
         let failed = failed(&path);
         let files = self.files.clone();
-        match self.lane.run(move || files.stat(&path)).await {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            stat => Ok(Some(stat.map_err(failed)?.modified_ms)),
-        }
+        let stat = self.lane.run(move || files.stat(&path)).await;
+        Ok(file::if_exists(stat).map_err(failed)?.map(|stat| stat.modified_ms))
     }
 
     async fn remove_abandoned_writes(&self, before_ms: u64) -> Result<(), BackupStoreError> {
@@ -159,10 +155,8 @@ impl BackupStore for DirectoryStore {
             Ok(Some(bytes))
         };
 
-        match self.lane.run(read).await {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            bytes => bytes.map_err(failed(&self.root.join(name))),
-        }
+        let bytes = self.lane.run(read).await;
+        Ok(file::if_exists(bytes).map_err(failed(&self.root.join(name)))?.flatten())
     }
 
     async fn read(
@@ -171,10 +165,8 @@ impl BackupStore for DirectoryStore {
     ) -> Result<Option<BoxStream<'static, Result<Bytes, BackupStoreError>>>, BackupStoreError> {
         let path = self.root.join(name);
         let (files, of) = (self.files.clone(), path.clone());
-        let file = match self.lane.run(move || open_uncached(&*files, &of)).await {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            file => file.map_err(failed(&path))?,
-        };
+        let opened = self.lane.run(move || open_uncached(&*files, &of)).await;
+        let Some(file) = file::if_exists(opened).map_err(failed(&path))? else { return Ok(None) };
         let lane = self.lane.clone();
         let stream = futures::stream::try_unfold((file, lane, 0), move |(file, lane, at)| {
             let failed = failed(&path);
