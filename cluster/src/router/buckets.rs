@@ -34,11 +34,7 @@ impl RouterCore {
     pub async fn resolve(self: &Arc<Self>, name: &BucketName, deadline: Instant) -> Result<Arc<Bucket>, RouteError> {
         let removals = self.buckets.removals();
         match self.ask_root(RootRequest::Bucket { name: name.clone() }, deadline).await? {
-            Response::Bucket(bucket) if bucket.state != BucketState::Creating => {
-                let bucket = Arc::new(*bucket);
-                self.buckets.keep(bucket.clone(), removals, Instant::now());
-                Ok(bucket)
-            }
+            Response::Bucket(bucket) if bucket.state != BucketState::Creating => Ok(self.cache(*bucket, removals)),
             Response::Bucket(_) | Response::RootRefused(RootRefusal::NoSuchBucket) => {
                 self.buckets.forget(name, None);
                 Err(RouteError::NoSuchBucket)
@@ -59,13 +55,15 @@ impl RouterCore {
         let removals = self.buckets.removals();
         let known = RootRequest::KnownBucket { name: name.clone() };
         match self.ask_root(known, Instant::now() + CONFIRM_TIMEOUT).await {
-            Ok(Response::Bucket(bucket)) if bucket.state != BucketState::Creating => {
-                let bucket = Arc::new(*bucket);
-                self.buckets.keep(bucket.clone(), removals, Instant::now());
-                Ok(bucket)
-            }
+            Ok(Response::Bucket(bucket)) if bucket.state != BucketState::Creating => Ok(self.cache(*bucket, removals)),
             _ => asking.await,
         }
+    }
+
+    fn cache(&self, bucket: Bucket, removals: u64) -> Arc<Bucket> {
+        let bucket = Arc::new(bucket);
+        self.buckets.keep(bucket.clone(), removals, Instant::now());
+        bucket
     }
 
     /// Resolves the name of `old` again after a shard has rejected its id.
@@ -109,11 +107,7 @@ impl RouterCore {
     pub(super) async fn changed_bucket(&self, root: RootRequest) -> Result<Arc<Bucket>, RouteError> {
         let removals = self.buckets.removals();
         match self.lead_root(root).await? {
-            Response::Bucket(bucket) => {
-                let bucket = Arc::new(*bucket);
-                self.buckets.keep(bucket.clone(), removals, Instant::now());
-                Ok(bucket)
-            }
+            Response::Bucket(bucket) => Ok(self.cache(*bucket, removals)),
             Response::RootRefused(RootRefusal::NoSuchBucket) => Err(RouteError::NoSuchBucket),
             Response::RootRefused(refusal) => Err(RouteError::Root(refusal)),
             other => Err(self.unexpected_response(&other)),
