@@ -31,7 +31,7 @@ impl Router {
         match self.ask_leader(request.group, &Request::Handover(request), Instant::now() + TIMEOUT).await? {
             Response::Handover(handover) if needs_verification && handover.unverified.0.is_none() => {
                 let reason = "its leader has to be upgraded first, because its release does not verify copies";
-                Err(CallError::Unavailable { reason: reason.to_owned() })
+                Err(CallError::unavailable(reason))
             }
             Response::Handover(handover) => Ok(*handover),
             _ => Err(CallError::Malformed { reason: "unexpected response to a handover test".to_owned() }),
@@ -101,7 +101,6 @@ impl Router {
         if HashRange::covers_all_keys(passed.values().filter_map(|handover| handover.range).collect()) {
             return Vec::new();
         }
-        let reason = "the shard map is out of date".to_owned();
-        vec![(GroupId::ROOT, Err(CallError::Unavailable { reason }))]
+        vec![(GroupId::ROOT, Err(CallError::unavailable("the shard map is out of date")))]
     }
 }
