@@ -69,7 +69,7 @@ pub async fn change(
     let root = coordinator.member.group(GroupId::ROOT)?;
     if root.index().identities().version < expect {
         // The edits must be expanded with the version that they are based on, which a new leader may yet have to apply.
-        root.wait_applied(root.read_index(deadline).await?, deadline).await?;
+        root.confirm(deadline).await?;
     }
     let command = if root.index().identities_need_rows() {
         RootCommand::EditIdentities { expect, edits }

@@ -64,7 +64,7 @@ pub async fn check(member: &Member, node: &NodeInfo, deadline: Instant) -> Resul
     let root = member.group(GroupId::ROOT)?;
     root.leadership()?;
     // This confirms root's own quorum and makes the list of names current.
-    root.wait_applied(root.read_index(deadline).await?, deadline).await?;
+    root.confirm(deadline).await?;
     if PlantedBug::JoinUnchecked.is_planted() {
         return Ok(());
     }

@@ -113,7 +113,7 @@ async fn make(handler: &Handler, request: PlacementRequest, may_wait: bool, dead
     let PlacementRequest { request, change, shared_zones } = request;
     let root = handler.member.group(GroupId::ROOT)?;
     root.leadership()?;
-    root.wait_applied(root.read_index(deadline).await?, deadline).await?;
+    root.confirm(deadline).await?;
     let (record, is_coding) = (root.index().root().unwrap_or_default(), root.index().erasure().enabled);
     let layout = &record.layout;
     // What the root group refuses anyway needs no plan, and gets its reason from there.
