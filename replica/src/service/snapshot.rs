@@ -23,10 +23,9 @@ const CHUNK_MAX: usize = 64 << 20;
 
 /// Receives and installs a snapshot. Returns the highest vote that this member knows.
 pub async fn receive(handler: &Handler, head: SnapshotHead, payload: Body) -> Result<Ballot, CallError> {
-    let unavailable = |error: &dyn std::fmt::Display| CallError::Unavailable { reason: error.to_string() };
     let group = handler.member.group(head.group)?;
     handler.divergence.compare(&group, head.ballot, [head.applied])?;
-    let members = MemberSets::decode(&head.members).map_err(|error| unavailable(&error))?;
+    let members = MemberSets::decode(&head.members).map_err(CallError::unavailable)?;
     wait_for_new_shards(&handler.member, &group, mapped_range(&handler.member, head.group)).await?;
     tracing::info!(group = %head.group, upto = head.applied.index, "receiving a snapshot");
     let mut installer = pending::snapshot::install(&group).await;
@@ -48,7 +47,7 @@ pub async fn receive(handler: &Handler, head: SnapshotHead, payload: Body) -> Re
             }
             buffer.advance(4);
             let chunk = buffer.split_to(len).freeze();
-            installer.push(chunk).map_err(|error| unavailable(&error))?;
+            installer.push(chunk).map_err(CallError::unavailable)?;
         }
     }
     if !buffer.is_empty() {
@@ -59,12 +58,12 @@ pub async fn receive(handler: &Handler, head: SnapshotHead, payload: Body) -> Re
     let snapshot = Snapshot {
         meta: openraft::alias::SnapshotMetaOf::<Types> {
             last_log_id: Some(types::log_id(head.applied)),
-            last_membership: types::stored_membership(&members).map_err(|error| unavailable(&error))?,
+            last_membership: types::stored_membership(&members).map_err(CallError::unavailable)?,
         },
         snapshot: SnapshotData::Received(Box::new(installer)),
     };
     let installed = group.raft().install_full_snapshot(types::vote(head.ballot), snapshot).await;
-    let answer = installed.map_err(|error| unavailable(&error))?;
+    let answer = installed.map_err(CallError::unavailable)?;
     tracing::info!(group = %head.group, upto = head.applied.index, "installed a snapshot");
 
     let newest = types::ballot(&answer.vote);

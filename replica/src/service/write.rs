@@ -274,9 +274,7 @@ fn new_blob(group: &RaftGroup, bucket: &Bucket, write: &Write) -> Result<Option<
 async fn refuse_unknown_bucket(group: &RaftGroup, write: &Write, deadline: Instant) -> Result<Response, CallError> {
     group.confirm(deadline).await?;
     if group.index().bucket(write.bucket()).is_some() {
-        return Err(CallError::Unavailable {
-            reason: "the bucket has only just been created in this shard".to_owned(),
-        });
+        return Err(CallError::unavailable("the bucket has only just been created in this shard"));
     }
     let outcome = WriteOutcome::Refused(Refusal::NoSuchBucket);
     Ok(Response::Written { outcome, ack: AckMode::Majority })
