@@ -105,10 +105,7 @@ pub fn check(folder: &Path) -> io::Result<()> {
     }
     check_version(folder)?;
     for part in [TABLES_FOLDER, BLOBS_FOLDER] {
-        let entries = match std::fs::read_dir(folder.join(part)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-            entries => entries?,
-        };
+        let Some(entries) = file::if_exists(std::fs::read_dir(folder.join(part)))? else { continue };
         for entry in entries {
             forget(&entry?.path())?;
         }
@@ -125,10 +122,7 @@ pub fn fork(from: &Path, to: &Path) -> io::Result<()> {
     }
     for part in [TABLES_FOLDER, BLOBS_FOLDER] {
         std::fs::create_dir(to.join(part))?;
-        let entries = match std::fs::read_dir(from.join(part)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-            entries => entries?,
-        };
+        let Some(entries) = file::if_exists(std::fs::read_dir(from.join(part)))? else { continue };
         for entry in entries {
             let entry = entry?;
             std::os::unix::fs::symlink(entry.path(), to.join(part).join(entry.file_name()))?;
