@@ -108,7 +108,16 @@ impl Client {
             put = put.header("x-amz-object-lock-retain-until-date", timestamp::format_exact(start.true_ms + DAY_MS));
         }
 
-        let Some(reply) = self.write(put, &[key], &[]).await? else { return Ok(()) };
+        let refusals: &[&str] = if is_locked && !has_default { &["InvalidArgument"] } else { &[] };
+        let Some(reply) = self.write(put, &[key], refusals).await? else { return Ok(()) };
+        if !reply.status.is_success() {
+            // Time can leap past the end of the retention while the request is under way.
+            if self.handle.now_ms() < start.true_ms + DAY_MS - DATE_SLACK_MS {
+                return Err(format!("availability: the retention of {key} was refused: {}", reply.text()));
+            }
+            return self.expect_unchanged("durable", key).await;
+        }
+
         self.puts.insert((key.to_owned(), reply.header("etag").unwrap_or_default().replace('"', "")));
         let stamp = self.stamp(key).await;
         start.date_ms = stamp.map_or(start.date_ms, |(_, modified_ms)| modified_ms);

@@ -41,6 +41,7 @@ impl JobContext {
                 self.release(&format!("drain {}", name(at)), at, id).await;
             }
             self.await_moves().await;
+            sleep(HEARD_AFTER).await;
         }
         self.pause(false).await;
         if rng.percent(50) {
@@ -69,7 +70,7 @@ impl JobContext {
         sleep(HEARD_AFTER).await;
         let after = self.layout();
         if refusal.is_some() && after != before {
-            return Err(format!("zones spread: the refused drain of {} has changed the layout", name(at)));
+            return Err(format!("zones spread: the refused drain of {} has changed {before:?} to {after:?}", name(at)));
         }
         let worse = self.with_cluster(move |site| {
             let loss = |voters: &[NodeId]| worst_loss(site.cluster, voters);
