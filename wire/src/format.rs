@@ -117,3 +117,5 @@ pub const EXCERPT_FORMAT: u8 = 6;
 pub const UPLOAD_OUTCOME_FORMAT: u8 = 6;
 /// Blobs have [IDs that are ordered by time](crate::id::BlobId::timed), and a scrub keeps a position for each shard.
 pub const TIMED_BLOBS_FORMAT: u8 = 6;
+/// A voter that has missed a split keeps the moved half until it has the new shard.
+pub const KEPT_HALF_FORMAT: u8 = 6;

@@ -13,6 +13,7 @@ mod read_ahead;
 mod read_index;
 mod round;
 mod start;
+mod stored_splits;
 mod time;
 mod timers;
 mod transfer;

@@ -17,17 +17,16 @@ use super::read_index::ReadIndex;
 use super::timers::RaftTimers;
 use super::unanswered::UnansweredProposals;
 use super::vote::OpenVotes;
-use super::{FormerGroup, RaftGroup, ReadRounds, Timings, raft_config};
+use super::{FormerGroup, RaftGroup, ReadRounds, Timings, raft_config, stored_splits};
 use crate::file::Lane;
 use crate::format::Format;
 use crate::index::Index;
-use crate::index::command::Envelope;
-use crate::log::{GroupLog, Log};
+use crate::log::Log;
 use crate::peers::Peers;
 use crate::raft::arrivals::AppendArrivals;
 use crate::raft::commit_tracker::CommitTracker;
 use crate::raft::early::EarlyAcks;
-use crate::raft::log::{LogStore, READ_BYTES};
+use crate::raft::log::LogStore;
 use crate::raft::machine::{Machine, OnEffects, Raft};
 use crate::raft::network::GroupNetwork;
 use crate::raft::read_ahead::ReadAhead;
@@ -137,7 +136,7 @@ impl RaftGroup {
         let raft = Raft::new(own.0, raft_config(&timings), network, store, machine)
             .await
             .map_err(|error| format!("failed to start group {id}: {error}"))?;
-        let unapplied = stored_splits(&group_log, &index, &log_reads).await;
+        let unapplied = stored_splits::read(&group_log, &index, &log_reads).await;
         let stored_splits = unapplied.map_err(|error| format!("failed to read the log of group {id}: {error}"))?;
         let led_parent = newborn && group_log.ballot().is_some_and(|ballot| ballot.node == own);
         let timers = Arc::new(RaftTimers::new(raft.clone(), log.clone(), group_log.clone(), timings, led_parent));
@@ -171,7 +170,7 @@ impl RaftGroup {
             synced,
             arrivals: AppendArrivals::default(),
             append_gate: tokio::sync::RwLock::default(),
-            stored_splits,
+            stored_splits: stored_splits.into_iter().map(|(_, child)| child).collect(),
             open_votes: OpenVotes::default(),
             resumed: tokio::sync::Mutex::default(),
             format,
@@ -182,17 +181,4 @@ impl RaftGroup {
             stopping: AtomicBool::new(false),
         }))
     }
-}
-
-/// The shards that the unapplied entries of `log` split off.
-async fn stored_splits(log: &GroupLog, index: &Index, reads: &Lane) -> std::io::Result<Vec<GroupId>> {
-    let [mut from, to] = [index.applied().position, log.state().last].map(|at| at.map_or(0, |at| at.index + 1));
-    let mut children = Vec::new();
-    while from < to {
-        let log = log.clone();
-        let entries = reads.run(move || log.read(from, to, Some(READ_BYTES))).await?;
-        children.extend(entries.iter().filter_map(|entry| Envelope::split_child(&entry.payload)));
-        from = entries.last().map_or(to, |last| last.position.index + 1);
-    }
-    Ok(children)
 }

@@ -272,8 +272,8 @@ impl RaftNetworkV2<Types> for MemberLink {
             let SnapshotData::Frozen(frozen) = snapshot.snapshot else {
                 return Err(CallError::Malformed { reason: "a received snapshot cannot be forwarded".to_owned() });
             };
-            // A node that installs this snapshot skips the split and cannot create the child shard from its own rows. A
-            // majority must have the child first.
+            // A node that installs this snapshot skips the split and cannot create the child shard from its own rows. It
+            // learns from the map that it needs the child first.
             let lineage =
                 frozen.reader().lineage().map_err(|error| CallError::Unavailable { reason: error.to_string() })?;
             if let Some(child) = lineage.child.filter(|child| !(self.network.shown)(*child)) {

@@ -114,7 +114,7 @@ pub fn give_up(draft: &mut Draft<'_>, child: GroupId) -> CommandOutcome {
     CommandOutcome::Done
 }
 
-/// Root: updates the shard map once both halves are serving.
+/// Root: adds the new shard to the map. The parent has committed the split.
 pub fn end(draft: &mut Draft<'_>, child: GroupId) -> CommandOutcome {
     let splits = draft.splits();
     let mut under_way = splits.under_way();

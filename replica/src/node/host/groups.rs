@@ -54,6 +54,9 @@ impl Worker for GroupStarter {
     async fn work(&mut self, _: &Activity) -> Next {
         self.hosted.announce_splits().await;
         self.start_assigned(BTreeMap::new()).await;
+        if let Err(reason) = self.replay_blocked_splits().await {
+            self.hosted.health.fail(reason);
+        }
         Next::Interval
     }
 
@@ -117,6 +120,28 @@ impl GroupStarter {
                 return hosted.health.fail(reason);
             }
         }
+    }
+
+    /// Applies the splits that the map shows, but that the shard's leader on this node cannot commit. A voter that waits
+    /// for the new shard takes no entries, and only this node may be left to give it that shard.
+    async fn replay_blocked_splits(&self) -> Result<(), String> {
+        let (hosted, layout) = (&self.hosted, self.hosted.member.layout());
+        for parent in hosted.member.groups() {
+            let Some(split) = parent.blocked_split(&layout.map, &self.log_reads).await else { continue };
+            let _changing = hosted.changing.lock().await;
+            if !hosted.member.group(parent.id()).is_ok_and(|running| Arc::ptr_eq(&running, &parent)) {
+                continue;
+            }
+
+            // openraft reads the commit position only when it starts.
+            tracing::info!(group = %parent.id(), "restarting a shard to apply a split that was committed earlier");
+            hosted.stop_group(&parent).await;
+            let index = parent.released_index().await;
+            parent.log().save_committed(parent.log().state().committed.max(Some(split)));
+            self.start_group(parent.id(), Some(index)).await?;
+            hosted.split_applied.notify_one();
+        }
+        Ok(())
     }
 
     async fn start_group(&self, id: GroupId, opened: Option<Index>) -> Result<(), String> {

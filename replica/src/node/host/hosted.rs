@@ -11,6 +11,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::custody::Custody;
 use crate::erasure::Erasure;
+use crate::group::RaftGroup;
 use crate::index::engine::Engine;
 use crate::index::{BucketPool, Effects, Index};
 use crate::log::Log;
@@ -80,6 +81,16 @@ impl HostedGroups {
     /// Runs a one-time task until it ends or `token` is cancelled.
     pub fn spawn(&self, token: &CancellationToken, task: impl Future<Output = ()> + Send + 'static) {
         self.tasks.spawn(token.clone().run_until_cancelled_owned(task));
+    }
+
+    /// Stops a group and its tasks, and keeps its stored state.
+    pub async fn stop_group(&self, group: &RaftGroup) {
+        if let Some(token) = self.group_tasks.lock().remove(&group.id()) {
+            token.cancel();
+        }
+        self.member.running().remove(group.id());
+        group.stop().await;
+        self.custody.forget(group.id());
     }
 
     /// Opens the indexes of the log's groups, which uses the time in which a restarted node must stay silent. An index

@@ -192,12 +192,7 @@ impl HostedGroups {
     /// Leaves a group, after which none of its state on this node is valid. Returns whether that succeeded.
     async fn remove_group(&self, group: &Arc<RaftGroup>, at: Position) -> bool {
         tracing::info!(group = %group.id(), "this node has left the group");
-        if let Some(token) = self.group_tasks.lock().remove(&group.id()) {
-            token.cancel();
-        }
-        self.member.running().remove(group.id());
-        group.stop().await;
-        self.custody.forget(group.id());
+        self.stop_group(group).await;
         // The group may have started from the engine just before its parent queued it.
         self.split_off.lock().remove(&group.id());
         // The stopped replica makes no more promises. Its last vote and position are recorded before its log is

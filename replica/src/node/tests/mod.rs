@@ -51,6 +51,7 @@ mod seeding;
 mod slow_node;
 mod slow_syncs;
 mod splitting;
+mod stranded_split;
 mod uploads;
 mod volumes;
 

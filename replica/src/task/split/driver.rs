@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use holdfast_cluster::worker::{Activity, Next, Worker};
 use holdfast_wire::error::CallError;
+use holdfast_wire::format::KEPT_HALF_FORMAT;
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::split::{Split, SplitProgress};
 use tokio::time::{Instant, sleep, timeout};
@@ -22,6 +23,8 @@ use crate::protocol::PREPARED;
 
 /// A split that makes no progress for this long is cancelled.
 const STALL_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 8 } else { 600 });
+/// How long a committed split waits for a majority of the new shard, if it could also end without one.
+const MAJORITY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Drives splits while this node leads the root group.
 pub struct SplitDriver {
@@ -47,16 +50,15 @@ impl SplitDriver {
         self.splitting.unprepared.lock().retain(|child| self.last_progress.contains_key(child));
     }
 
-    fn is_stalled(&self, child: GroupId) -> bool {
-        self.last_progress.get(&child).is_some_and(|(_, since)| since.elapsed() > STALL_TIMEOUT)
+    fn time_without_progress(&self, child: GroupId) -> Duration {
+        self.last_progress.get(&child).map_or(Duration::ZERO, |(_, since)| since.elapsed())
     }
 
     async fn step(&self, active: ActiveSplit, activity: &Activity) {
         let Split { parent, child, .. } = active.split;
         activity.progress(format!("splitting shard {child} off shard {parent}"));
 
-        let stalled = self.is_stalled(child);
-        match timeout(TIMEOUT, advance(&self.splitting, active, stalled)).await {
+        match timeout(TIMEOUT, advance(&self.splitting, active, self.time_without_progress(child))).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => {
                 tracing::debug!(%child, %error, "a step of a split failed; will retry");
@@ -89,7 +91,8 @@ impl Worker for SplitDriver {
         // Bucket operations wait for a committed split, and no other split can be committed before it has ended.
         if under_way.iter().any(ActiveSplit::is_committed) {
             // Stalled splits are still cancelled, because they keep their shards from being repaired.
-            under_way.retain(|active| active.is_committed() || self.is_stalled(active.split.child));
+            let is_stalled = |child| self.time_without_progress(child) > STALL_TIMEOUT;
+            under_way.retain(|active| active.is_committed() || is_stalled(active.split.child));
         }
         join_all(under_way.into_iter().map(|active| self.step(active, activity))).await;
         sleep(ACTIVE_INTERVAL).await;
@@ -100,15 +103,20 @@ impl Worker for SplitDriver {
 async fn advance(
     splitting: &Splitting,
     ActiveSplit { split, round }: ActiveSplit,
-    give_up: bool,
+    without_progress: Duration,
 ) -> Result<(), CallError> {
     let member = &*splitting.coordinator.member;
     let Split { parent, child, .. } = split;
     let deadline = Instant::now() + TIMEOUT;
     let is_committed = round > 0;
+    let give_up = without_progress > STALL_TIMEOUT;
     let must_prepare = splitting.unprepared.lock().contains(&child) && hosts_of(member, child).is_empty();
     if is_committed && !must_prepare {
         let _exclusive = splitting.coordinator.lock_shards().await;
+        if without_progress > MAJORITY_TIMEOUT && can_fill_majority(member, split)? {
+            tracing::info!(%parent, %child, "ending a split, so that its voters can get the new shard by snapshot");
+            return end(splitting, split, Instant::now() - without_progress, deadline).await;
+        }
         return cut(splitting, split, deadline).await;
     }
     let planned = push(member, parent, &Command::PlanSplit(split), deadline).await?;
@@ -162,6 +170,24 @@ fn is_majority(voters: &[NodeId], some: &[NodeId]) -> bool {
     2 * voters.iter().filter(|voter| some.contains(voter)).count() > voters.len()
 }
 
+/// Whether a live voter has the new shard, and a majority of its voters runs the parent. Those that need a snapshot get
+/// neither shard until the map lists the new one, so the split cannot wait for them.
+fn can_fill_majority(member: &Member, split: Split) -> Result<bool, CallError> {
+    // A node of release 0.3.0 would install the parent's snapshot first, and discard the moved half.
+    holdfast_wire::needed_for_protocol!(5);
+    if member.group(GroupId::ROOT)?.index().format() < KEPT_HALF_FORMAT {
+        return Ok(false);
+    }
+
+    let view = member.view();
+    let parent_hosts = hosts_of(member, split.parent);
+    let can_fill = |host: NodeId| {
+        let status = view.node(host).and_then(|node| node.status(split.child));
+        status.is_some_and(|status| status.voters.contains(&host) && is_majority(&status.voters, &parent_hosts))
+    };
+    Ok(hosts_of(member, split.child).into_iter().any(can_fill))
+}
+
 /// Splits the shard, and updates the map once a majority runs the new shard.
 async fn cut(splitting: &Splitting, split: Split, deadline: Instant) -> Result<(), CallError> {
     let member = &*splitting.coordinator.member;
@@ -184,7 +210,13 @@ async fn cut(splitting: &Splitting, split: Split, deadline: Instant) -> Result<(
         }
         sleep(Duration::from_millis(1)).await;
     }
-    propose(member, None, RootCommand::EndSplit { child }, deadline).await?;
+    end(splitting, split, began, deadline).await
+}
+
+/// Adds the new shard to the map.
+async fn end(splitting: &Splitting, split: Split, began: Instant, deadline: Instant) -> Result<(), CallError> {
+    let Split { parent, child, .. } = split;
+    propose(&splitting.coordinator.member, None, RootCommand::EndSplit { child }, deadline).await?;
     splitting.finished.fetch_add(1, Ordering::Relaxed);
     tracing::info!(%parent, %child, ms = began.elapsed().as_millis() as u64, "finished splitting a shard");
     Ok(())
