@@ -170,7 +170,7 @@ impl RaftGroup {
             synced,
             arrivals: AppendArrivals::default(),
             append_gate: tokio::sync::RwLock::default(),
-            stored_splits: stored_splits.into_iter().map(|(_, child)| child).collect(),
+            stored_splits: stored_splits.into_iter().map(|split| split.child).collect(),
             open_votes: OpenVotes::default(),
             resumed: tokio::sync::Mutex::default(),
             format,

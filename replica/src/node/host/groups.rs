@@ -54,7 +54,7 @@ impl Worker for GroupStarter {
     async fn work(&mut self, _: &Activity) -> Next {
         self.hosted.announce_splits().await;
         self.start_assigned(BTreeMap::new()).await;
-        if let Err(reason) = self.replay_blocked_splits().await {
+        if let Err(reason) = self.replay_blocked_split().await {
             self.hosted.health.fail(reason);
         }
         Next::Interval
@@ -122,24 +122,25 @@ impl GroupStarter {
         }
     }
 
-    /// Applies the splits that the map shows, but that the shard's leader on this node cannot commit. A voter that waits
+    /// Applies a split that the map shows, but that the shard's leader on this node cannot commit. A voter that waits
     /// for the new shard takes no entries, and only this node may be left to give it that shard.
-    async fn replay_blocked_splits(&self) -> Result<(), String> {
+    async fn replay_blocked_split(&self) -> Result<(), String> {
         let (hosted, layout) = (&self.hosted, self.hosted.member.layout());
         for parent in hosted.member.groups() {
             let Some(split) = parent.blocked_split(&layout.map, &self.log_reads).await else { continue };
             let _changing = hosted.changing.lock().await;
-            if !hosted.member.group(parent.id()).is_ok_and(|running| Arc::ptr_eq(&running, &parent)) {
+            if !hosted.is_running(&parent) {
                 continue;
             }
 
             // openraft reads the commit position only when it starts.
-            tracing::info!(group = %parent.id(), "restarting a shard to apply a split that was committed earlier");
+            let id = parent.id();
+            tracing::info!(group = %id, "restarting a shard to apply a split that was committed earlier");
             hosted.stop_group(&parent).await;
-            let index = parent.released_index().await;
-            parent.log().save_committed(parent.log().state().committed.max(Some(split)));
-            self.start_group(parent.id(), Some(index)).await?;
+            parent.commit_while_stopped(split).await.map_err(|error| format!("group {id}: {error}"))?;
+            self.start_group(id, Some(parent.index().clone())).await?;
             hosted.split_applied.notify_one();
+            break;
         }
         Ok(())
     }
@@ -237,7 +238,7 @@ async fn finish_rejoining(hosted: Arc<HostedGroups>, rejoined: Arc<RaftGroup>) {
     }
     // The record must stay if the node is leaving the group again, or has left it.
     let _unchanged = hosted.changing.lock().await;
-    if hosted.member.group(id).is_ok_and(|group| Arc::ptr_eq(&group, &rejoined))
+    if hosted.is_running(&rejoined)
         && let Err(error) = hosted.stamp.come_back(id)
     {
         hosted.health.fail(format!("group {id}: {error}"));

@@ -83,6 +83,11 @@ impl HostedGroups {
         self.tasks.spawn(token.clone().run_until_cancelled_owned(task));
     }
 
+    /// Whether this replica still runs, and no other has replaced it. That cannot change while `changing` is held.
+    pub fn is_running(&self, replica: &Arc<RaftGroup>) -> bool {
+        self.member.group(replica.id()).is_ok_and(|running| Arc::ptr_eq(&running, replica))
+    }
+
     /// Stops a group and its tasks, and keeps its stored state.
     pub async fn stop_group(&self, group: &RaftGroup) {
         if let Some(token) = self.group_tasks.lock().remove(&group.id()) {
@@ -91,6 +96,8 @@ impl HostedGroups {
         self.member.running().remove(group.id());
         group.stop().await;
         self.custody.forget(group.id());
+        // The group may have started from the engine just before its parent queued it.
+        self.split_off.lock().remove(&group.id());
     }
 
     /// Opens the indexes of the log's groups, which uses the time in which a restarted node must stay silent. An index

@@ -48,6 +48,10 @@ impl GroupWorker for GroupLeaver {
             }
         };
         let mut leaving = hosted.changing.lock().await;
+        if !hosted.is_running(group) {
+            return;
+        }
+
         // To vote again, this node would have to pass a barrier, which is a new entry.
         let rejoined = group.log().state().last != last || hosted.dismissed_at(group).is_none();
         if (!rejoined || PlantedBug::ReturnUnnoticed.is_planted()) && hosted.remove_group(group, at).await {
@@ -193,8 +197,6 @@ impl HostedGroups {
     async fn remove_group(&self, group: &Arc<RaftGroup>, at: Position) -> bool {
         tracing::info!(group = %group.id(), "this node has left the group");
         self.stop_group(group).await;
-        // The group may have started from the engine just before its parent queued it.
-        self.split_off.lock().remove(&group.id());
         // The stopped replica makes no more promises. Its last vote and position are recorded before its log is
         // deleted.
         let left = async {
