@@ -130,7 +130,8 @@ async fn a_deposed_leader_does_not_take_its_own_split_for_the_one_in_the_map() {
     let cluster = Cluster::start(3, NodeConfig::default()).await;
     let deposed = cluster.leading(PARENT).await;
     let others = [(deposed + 1) % 3, (deposed + 2) % 3];
-    let (host, parent) = (cluster.host(deposed), cluster.group(deposed).unwrap());
+    let host = cluster.host(deposed);
+    let parent = cluster.group(deposed).unwrap();
     let whole = parent.index().range();
     push(host.member(), PARENT, &Command::PlanSplit(SPLIT), custody::soon()).await.unwrap();
 
