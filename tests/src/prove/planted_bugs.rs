@@ -48,7 +48,9 @@ pub fn finder(fault: PlantedBug) -> Finder {
         }
         PlantedBug::OneReplica | PlantedBug::PurgeUnmarked | PlantedBug::AppliedTwice => Finder::Seeds("kill"),
         PlantedBug::LeaseUnchecked | PlantedBug::StaleList => Finder::Seeds("partition"),
-        PlantedBug::HeartbeatWaits => Finder::Seeds("slowsync"),
+        PlantedBug::HeartbeatWaits => {
+            Finder::Test("node::tests::slow_syncs::a_follower_answers_heartbeats_while_it_truncates_its_log")
+        }
         PlantedBug::VoteTimesOut | PlantedBug::CampaignInterrupted => Finder::Seeds("slowvoter"),
         PlantedBug::StallCounted => Finder::Test("node::tests::slow_syncs::stalls_of_all_processes_cause_no_election"),
         PlantedBug::EntriesAsHeartbeat

@@ -209,6 +209,27 @@ async fn a_follower_confirms_its_log_to_a_new_leader_only_after_syncing_the_ball
     assert_eq!(follower.append(successor, follower.last, None).await, (Appended::Success, true));
 }
 
+/// openraft's core handles no request while it waits for the sync of a truncation.
+#[tokio::test(start_paused = true)]
+async fn a_follower_answers_heartbeats_while_it_truncates_its_log() {
+    let follower = LoneFollower::start().await;
+    let stale = Position { index: follower.last.index + 1, ..follower.last };
+    assert_eq!(follower.append(follower.leader, follower.last, Some(stale)).await.0, Appended::Success);
+    let successor = Ballot { term: follower.leader.term + 1, ..follower.leader };
+    assert_eq!(follower.append(successor, follower.last, None).await.0, Appended::Success);
+
+    let replacement = Position { term: successor.term, ..stale };
+    let later_heartbeat = async {
+        sleep(SECOND / 10).await;
+        tokio::time::timeout(SECOND / 10, follower.append(successor, follower.last, None)).await
+    };
+    let (entry, heartbeat) =
+        tokio::join!(follower.append(successor, follower.last, Some(replacement)), later_heartbeat);
+
+    assert_eq!(entry, (Appended::Success, true));
+    assert_eq!(heartbeat.expect("the heartbeat does not wait for the disk").0, Appended::Success);
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_follower_that_has_voted_again_refuses_heartbeats() {
     let follower = LoneFollower::start().await;
