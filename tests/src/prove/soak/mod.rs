@@ -20,6 +20,8 @@ use traffic::{Latencies, OPERATIONS, Traffic};
 
 /// By how much a figure of the last period may exceed that of the second.
 const LIMIT: f64 = 1.2;
+/// By how much the numbers of requests in those periods may differ. Disk use and latency depend on the recent rate.
+const RATE_TOLERANCE: f64 = 0.05;
 const SAMPLES_PER_PERIOD: usize = 30;
 const RESOURCES: [&str; 3] = ["Memory, MiB", "Open files", "Disk use, MiB"];
 const QUANTILES: [(&str, f64); 2] = [("Median", 0.5), ("p99", 0.99)];
@@ -76,10 +78,25 @@ fn quantile(mut values: Vec<f64>, quantile: f64) -> f64 {
     values.get((values.len() as f64 * quantile) as usize).copied().unwrap_or(f64::NAN)
 }
 
+fn request_count(samples: &[Sample]) -> usize {
+    samples.iter().flat_map(|sample| &sample.latencies).map(Vec::len).sum()
+}
+
 impl Soak {
+    /// The second and the last period.
+    fn compared_periods(&self) -> [&[Sample]; 2] {
+        [1, 5].map(|period| &self.0[period * SAMPLES_PER_PERIOD..][..SAMPLES_PER_PERIOD])
+    }
+
+    /// A workload that falls behind its rate catches up later, which distorts both periods.
+    fn has_kept_rate(&self) -> bool {
+        let [early, late] = self.compared_periods().map(request_count);
+        early.abs_diff(late) as f64 <= early as f64 * RATE_TOLERANCE
+    }
+
     /// Each figure's name, and its values in the second and the last period.
     fn figures(&self) -> Vec<(String, [f64; 2])> {
-        let periods = [1, 5].map(|period| &self.0[period * SAMPLES_PER_PERIOD..][..SAMPLES_PER_PERIOD]);
+        let periods = self.compared_periods();
         let mut figures = Vec::new();
         for (name, at) in QUANTILES {
             for (kind, operation) in OPERATIONS.iter().enumerate() {
@@ -97,14 +114,14 @@ impl Soak {
         figures
     }
 
-    /// Whether no figure has grown beyond the limit.
+    /// Whether both periods had the same load, and no figure has grown beyond the limit.
     pub fn is_steady(&self) -> bool {
-        self.figures().iter().all(|(_, [early, late])| *late <= early * LIMIT)
+        self.has_kept_rate() && self.figures().iter().all(|(_, [early, late])| *late <= early * LIMIT)
     }
 
     /// The comparison as a Markdown table.
     pub fn table(&self) -> String {
-        let requests: usize = self.0.iter().flat_map(|sample| &sample.latencies).map(Vec::len).sum();
+        let requests = request_count(&self.0);
         let minutes = self.0.last().map_or(0.0, |sample| sample.seconds / 60.0);
         let mut text = format!(
             "None of {requests} requests failed in {minutes:.0} minutes.\n\n\
@@ -113,6 +130,14 @@ impl Soak {
         for (name, [early, late]) in self.figures() {
             let emphasis = if late <= early * LIMIT { "" } else { "**" };
             let _ = writeln!(text, "| {name} | {early:.2} | {late:.2} | {emphasis}{:.2}{emphasis} |", late / early);
+        }
+
+        if !self.has_kept_rate() {
+            let [early, late] = self.compared_periods().map(request_count);
+            let _ = writeln!(
+                text,
+                "\n**The workload did not keep its rate:** the periods had {early} and {late} requests."
+            );
         }
         text
     }
@@ -161,6 +186,15 @@ mod tests {
             assert!(!grown.is_steady() && grown.table().contains("| **1.30** |"), "{}", grown.table());
         }
         assert!(!soak(5, |sample| sample.latencies[2][0] = 5.0).is_steady(), "the p99 of listings has grown");
+    }
+
+    #[test]
+    fn periods_with_different_rates_fail_and_the_table_says_so() {
+        for period in [1, 5] {
+            let slowed = soak(period, |sample| sample.latencies[0].truncate(5));
+            assert!(!slowed.is_steady() && slowed.table().contains("did not keep its rate"), "{}", slowed.table());
+        }
+        assert!(!soak(0, |sample| sample.latencies[0].truncate(5)).table().contains("did not keep its rate"));
     }
 
     #[test]
