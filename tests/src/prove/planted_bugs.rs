@@ -169,8 +169,11 @@ pub fn finder(fault: PlantedBug) -> Finder {
         | PlantedBug::ParityZero
         | PlantedBug::KLostInSplit
         | PlantedBug::PutOnMajority
-        | PlantedBug::FallbackSkipped
-        | PlantedBug::SeatsUnchecked => Finder::Seeds("recode"),
+        | PlantedBug::FallbackSkipped => Finder::Seeds("recode"),
+        // Too few seeds of `recode` change the seats between a count and its write.
+        PlantedBug::SeatsUnchecked => {
+            Finder::Test("index::tests::coding::a_refused_coded_write_changes_nothing_and_is_not_remembered")
+        }
         PlantedBug::ZonesIgnored | PlantedBug::MachinesIgnored | PlantedBug::SpaceIgnored => Finder::Seeds("zones"),
         PlantedBug::LostAsFetching => Finder::Seeds("recode"),
         PlantedBug::MarkerIgnored => Finder::Seeds("disks"),
