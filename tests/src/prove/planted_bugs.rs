@@ -52,7 +52,7 @@ pub fn finder(fault: PlantedBug) -> Finder {
             Finder::Test("node::tests::slow_syncs::a_follower_answers_heartbeats_while_it_truncates_its_log")
         }
         PlantedBug::VoteTimesOut | PlantedBug::CampaignInterrupted => Finder::Seeds("slowvoter"),
-        PlantedBug::StallCounted => Finder::Test("node::tests::slow_syncs::stalls_of_all_processes_cause_no_election"),
+        PlantedBug::StallCounted => Finder::Test("group::liveness::tests::a_stall_is_not_silence_but_ends_the_lease"),
         PlantedBug::EntriesAsHeartbeat
         | PlantedBug::HeartbeatUnsynced
         | PlantedBug::HeartbeatOtherLeader
