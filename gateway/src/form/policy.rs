@@ -100,9 +100,12 @@ impl PostPolicy {
                 return Err(violated(format!("Extra input fields: {name}")));
             }
         }
-        let is_other = fields.get("bucket").is_some_and(|named| named != bucket);
+        // The request's address selects the bucket, so a field must not satisfy a condition in its place.
+        if fields.get("bucket").is_some_and(|named| named != bucket) {
+            return Err(violated("The field 'bucket' does not name the bucket of the request."));
+        }
         let said = |field: &str| match field {
-            "bucket" if !is_other => bucket,
+            "bucket" => bucket,
             field => fields.get(field).unwrap_or_default(),
         };
         let types_start = common_start(said("content-type").split(',').map(str::trim_start));
@@ -269,10 +272,23 @@ mod tests {
         let no_type = r#"[["starts-with","$key",""],["starts-with","$content-type","image/p"]]"#;
         let expected = failed(r#"Policy Condition failed: ["starts-with", "$content-type", "image/p"]"#);
         assert_eq!(denied(no_type, &fields), expected);
-        let key = FormFields::from([("key", "a"), ("bucket", "c")]);
-        let bucket = r#"[{"key":"a"},{"bucket":"b"}]"#;
-        assert_eq!(denied(bucket, &key), failed(r#"Policy Condition failed: ["eq", "$bucket", "b"]"#));
-        assert_eq!(denied(r#"[{"key":"a"},{"bucket":"c"}]"#, &FormFields::from([("key", "a")])).0, "AccessDenied");
+    }
+
+    #[test]
+    fn a_policy_for_another_bucket_allows_nothing_whatever_the_fields_say() {
+        let code = |conditions: &str, fields: FormFields| judged(conditions, &fields, 1).map(|(code, _)| code);
+        let naming = |bucket: &str| FormFields::from([("bucket", bucket)]);
+
+        for other in [r#"[{"bucket":"c"}]"#, r#"[["starts-with","$bucket","c"]]"#] {
+            for fields in [FormFields::default(), naming("b"), naming("c")] {
+                assert_eq!(code(other, fields), Some("AccessDenied"), "{other}");
+            }
+        }
+
+        let own = r#"[{"bucket":"b"}]"#;
+        assert_eq!(code(own, FormFields::default()), None);
+        assert_eq!(code(own, naming("b")), None);
+        assert_eq!(code(own, naming("c")), Some("AccessDenied"));
     }
 
     #[test]
