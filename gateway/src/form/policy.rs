@@ -100,12 +100,9 @@ impl PostPolicy {
                 return Err(violated(format!("Extra input fields: {name}")));
             }
         }
-        // The request's address selects the bucket, so a field must not satisfy a condition in its place.
-        if fields.get("bucket").is_some_and(|named| named != bucket) {
-            return Err(violated("The field 'bucket' does not name the bucket of the request."));
-        }
+        let named_bucket = fields.get("bucket").unwrap_or(bucket);
         let said = |field: &str| match field {
-            "bucket" => bucket,
+            "bucket" => named_bucket,
             field => fields.get(field).unwrap_or_default(),
         };
         let types_start = common_start(said("content-type").split(',').map(str::trim_start));
@@ -121,6 +118,11 @@ impl PostPolicy {
             if !met {
                 return Err(violated(format!("Policy Condition failed: {condition}")));
             }
+        }
+
+        // The request's address selects the bucket, so a field must not satisfy a condition in its place.
+        if named_bucket != bucket {
+            return Err(violated("The field 'bucket' does not name the bucket of the request."));
         }
         Ok(())
     }
@@ -272,6 +274,10 @@ mod tests {
         let no_type = r#"[["starts-with","$key",""],["starts-with","$content-type","image/p"]]"#;
         let expected = failed(r#"Policy Condition failed: ["starts-with", "$content-type", "image/p"]"#);
         assert_eq!(denied(no_type, &fields), expected);
+        let key = FormFields::from([("key", "a"), ("bucket", "c")]);
+        let bucket = r#"[{"key":"a"},{"bucket":"b"}]"#;
+        assert_eq!(denied(bucket, &key), failed(r#"Policy Condition failed: ["eq", "$bucket", "b"]"#));
+        assert_eq!(denied(r#"[{"key":"a"},{"bucket":"c"}]"#, &FormFields::from([("key", "a")])).0, "AccessDenied");
     }
 
     #[test]
