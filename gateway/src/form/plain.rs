@@ -78,8 +78,10 @@ impl NormalizedForm {
             plain.add("success_action_status", "200");
         }
         let boundary = &plain.boundary;
+        // s3s substitutes this name in the key again, which must not change the key that the policy has judged.
+        let file_name = "${filename}";
         plain.head +=
-            &format!("--{boundary}\r\ncontent-disposition: form-data; name=\"file\"; filename=\"file\"\r\n\r\n");
+            &format!("--{boundary}\r\ncontent-disposition: form-data; name=\"file\"; filename=\"{file_name}\"\r\n\r\n");
         Ok(plain)
     }
 

@@ -11,6 +11,10 @@ fn form(harness: &Harness, key: &str, allowed: &str) -> Request {
 }
 
 fn signed(request: Request, key: &str, allowed: &str) -> Request {
+    signed_with_file(request, key, allowed, "f")
+}
+
+fn signed_with_file(request: Request, key: &str, allowed: &str, file_name: &str) -> Request {
     let (date, credential) = (request.stamp(), format!("{ACCESS_KEY}/{}", request.scope()));
     let policy = STANDARD.encode(format!(
         r#"{{"expiration":"2999-01-01T00:00:00.000Z","conditions":[{{"bucket":"bucket"}},{{"key":"{allowed}"}},
@@ -28,7 +32,8 @@ fn signed(request: Request, key: &str, allowed: &str) -> Request {
     ] {
         body += &format!("--edge\r\nContent-Disposition: form-data; name=\"{name}\"\r\n\r\n{value}\r\n");
     }
-    body += "--edge\r\nContent-Disposition: form-data; name=\"file\"; filename=\"f\"\r\n\r\nhello\r\n--edge--\r\n";
+    body += &format!("--edge\r\nContent-Disposition: form-data; name=\"file\"; filename=\"{file_name}\"\r\n\r\n");
+    body += "hello\r\n--edge--\r\n";
     request.header("content-type", "multipart/form-data; boundary=edge").body(&body)
 }
 
@@ -47,6 +52,17 @@ async fn a_form_may_do_what_its_policy_allows_and_no_more() {
         "Invalid according to Policy: Policy Condition failed: [&quot;eq&quot;, &quot;$key&quot;, &quot;mine&quot;]"
     );
     assert_eq!(harness.fake.object("yours"), None);
+}
+
+#[tokio::test]
+async fn the_key_that_the_policy_has_judged_is_not_substituted_again() {
+    let harness = Harness::plain().await;
+    let request = harness.request("POST", "/bucket");
+    let form = signed_with_file(request, "a/$${filename}", "a/${filename}", "{filename}");
+
+    let answer = harness.send(&form).await;
+    assert_eq!(answer.status, 204, "{}", answer.text());
+    assert_eq!(harness.fake.object("a/${filename}").as_deref(), Some(&b"hello"[..]));
 }
 
 #[tokio::test]
