@@ -45,7 +45,8 @@ fn judged(fields: &Fields, bucket: &str, size: u64, scope: &Scope, now: i64) -> 
         let free = ["policy", "x-amz-signature", "file"].contains(&&*name) || name.starts_with("x-ignore-");
         free || conditions.iter().any(|condition| subject(condition).as_deref() == Some(&*name))
     });
-    (sound && all && covered && now <= until).then_some(())
+    let is_same_bucket = field(fields, "bucket").is_none_or(|named| named == bucket);
+    (sound && all && covered && is_same_bucket && now <= until).then_some(())
 }
 
 /// The field that a condition is about, in lower case.

@@ -109,7 +109,13 @@ fn form(u: &mut Unstructured<'_>) -> arbitrary::Result<Form> {
         }
     }
     let len = u.int_in_range(0..=12)?;
-    Ok((fields, u.bytes(len.min(u.len()))?.to_vec()))
+    let file = u.bytes(len.min(u.len()))?.to_vec();
+
+    // The form's holder can name a bucket, whichever one receives the request.
+    if let Some(bucket) = one(u, &[None, None, Some("bucket"), Some("other")])? {
+        fields.push(("bucket".to_owned(), (*bucket).to_owned()));
+    }
+    Ok((fields, file))
 }
 
 pub fn body(fields: &[(String, String)], file: &[u8]) -> Vec<u8> {
