@@ -30,7 +30,7 @@ use holdfast_cluster::membership::time::ClusterClock;
 use holdfast_wire::bucket::AckMode;
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::{GroupStatus, RaftRole};
-use holdfast_wire::id::{GroupId, NodeId};
+use holdfast_wire::id::{BucketId, GroupId, NodeId};
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::RaftError;
@@ -218,7 +218,14 @@ impl RaftGroup {
 
     /// A log index such that everything acknowledged before this call is at or below it.
     pub async fn read_index(&self, deadline: Instant) -> Result<u64, CallError> {
-        self.read_index.ask(deadline).await
+        self.read_index_for(None, deadline).await
+    }
+
+    /// Like [`read_index`](Self::read_index). If `bucket` has the mode `ack=leader`, the index also includes the writes
+    /// that no follower has received.
+    pub async fn read_index_for(&self, bucket: Option<BucketId>, deadline: Instant) -> Result<u64, CallError> {
+        let mode = || Some(self.index.stored_bucket(bucket?)?.ack());
+        self.read_index.ask(|| mode() == Some(AckMode::Leader), deadline).await
     }
 
     /// Waits until everything acknowledged before this call is applied here. Returns the read index.

@@ -9,6 +9,7 @@ use holdfast_wire::migration::ShardBucketState;
 use holdfast_wire::placement;
 use holdfast_wire::replication::Era;
 use holdfast_wire::request::{Deleted, Write, WriteOutcome};
+use openraft::LogId;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, ForwardToLeader};
 use openraft::impls::ProgressResponder;
@@ -17,7 +18,7 @@ use tokio::time::{Instant, timeout_at};
 use super::{LEAD_MAX, ProposalPermit, Proposed, RaftGroup, stopped};
 use crate::index::command::{Command, CommandOutcome, Envelope};
 use crate::raft::early::EarlyAckWaiter;
-use crate::raft::types::{LeaderId, Proposal, Types};
+use crate::raft::types::{LeaderId, Proposal, Types, position};
 
 /// The bucket and hash points that a write affects.
 struct WriteTarget {
@@ -29,6 +30,7 @@ struct WriteTarget {
 /// A response that is sent before the entry is committed.
 struct EarlyResponse {
     place: WriteTarget,
+    leadership: LeaderId,
     /// Resolves when the entry is on the leader's own disk.
     waiting: EarlyAckWaiter,
     /// Builds the response from the entry's sequence number.
@@ -108,7 +110,7 @@ impl RaftGroup {
         submitted.map_err(|_| stopped())?;
 
         let mut completed = self.unanswered.watch(request, completed);
-        if let Some(EarlyResponse { place, mut waiting, outcome }) = early {
+        if let Some(EarlyResponse { place, leadership, mut waiting, outcome }) = early {
             tokio::select! {
                 biased;
                 // An entry that changes the bucket may have been appended in the meantime.
@@ -117,6 +119,7 @@ impl RaftGroup {
                     && self.takes_plain_writes(&place)
                     && !request.is_some_and(|request| request.is_of_client() && self.index.is_repeat(request, index))
                 {
+                    self.commits.acknowledge_early(position(&LogId::new(leadership, index)));
                     completed.answered();
                     return Ok(Proposed { outcome: outcome(Seq { group: self.id, index }), index, ack: AckMode::Leader });
                 },
@@ -257,7 +260,7 @@ impl RaftGroup {
             }
             _ => return None,
         };
-        Some(EarlyResponse { place, waiting: self.early.wait(request), outcome })
+        Some(EarlyResponse { place, leadership: self.leadership().ok()?, waiting: self.early.wait(request), outcome })
     }
 
     /// Returns `None` for kinds of write that cannot be acknowledged before commit.

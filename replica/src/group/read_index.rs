@@ -9,6 +9,9 @@
 //! logs of a majority that includes itself. This lets a node send the queries of all its groups to the same neighbour,
 //! in one request. The two must also agree on the newest membership: at least one member of a majority receives each
 //! membership change before later entries can be committed without that majority.
+//!
+//! A write with `ack=leader` may be in the leader's log alone. The leader's read index includes it, and reads of a bucket
+//! with that mode always query the leader.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -57,14 +60,15 @@ impl ReadIndex {
         Self { raft, own, timers, log, applied, commits, rounds }
     }
 
-    /// Obtains the read index, whether this member or another one is the leader.
-    pub async fn ask(&self, deadline: Instant) -> Result<u64, CallError> {
+    /// Obtains the read index, whether this member or another one is the leader. While `needs_leader` is true, the logs
+    /// of followers do not suffice.
+    pub async fn ask(&self, needs_leader: impl Fn() -> bool + Sync, deadline: Instant) -> Result<u64, CallError> {
         let leader = self.raft.server_metrics().borrow_watched().current_leader.map(NodeId);
         // Pinned, because the timeout would keep a second copy of the future.
         let asked = pin!(async {
             match leader {
                 Some(leader) if leader == self.own => self.here(None).await,
-                Some(leader) => match self.beside(leader).await {
+                Some(leader) => match self.beside(leader, &needs_leader).await {
                     Some(index) => Ok(index),
                     None => match self.rounds.ask(leader, RoundKind::OwnRead, &self.log).await {
                         RoundResponse::Index(index) => Ok(index),
@@ -107,10 +111,11 @@ impl ReadIndex {
 
     /// The read index without the leader, if this member and its neighbour are a majority and it has applied all that
     /// their logs hold.
-    async fn beside(&self, leader: NodeId) -> Option<u64> {
+    async fn beside(&self, leader: NodeId, needs_leader: impl Fn() -> bool) -> Option<u64> {
         let membership = self.membership();
         let own = self.extent(&membership);
-        let fresh = |held: Extent| held.last <= *self.applied.borrow() && held.members == own.members;
+        let fresh =
+            |held: Extent| held.last <= *self.applied.borrow() && held.members == own.members && !needs_leader();
         let neighbour = *self.others(&membership, RoundKind::OwnRead).first()?;
         if own.members.is_none()
             || !fresh(own)
@@ -184,7 +189,7 @@ impl ReadIndex {
                         }
                     }
                     Some(_) => asked.extend(waiting.drain(..).map(ask)),
-                    None => return Box::pin(self.by_heartbeats()).await,
+                    None => return Ok(Box::pin(self.by_heartbeats()).await?.max(index)),
                 },
                 () = sleep(SLOW_THRESHOLD), if !waiting.is_empty() => asked.extend(waiting.drain(..).map(ask)),
             }

@@ -15,8 +15,9 @@ use crate::position::Position;
 pub struct CommitTracker {
     /// The highest log index that this member has announced as committed, or has begun to apply.
     announced: AtomicU64,
-    /// The newest leadership whose entries were appended since startup, and the index of its first entry. openraft
-    /// orders leaders by term and node, so one term may have two leaders.
+    /// The newest leadership whose entries were appended since startup, and its lowest read index: that of its first
+    /// entry, or of the last one that it acknowledged before commit. openraft orders leaders by term and node, so one
+    /// term may have two leaders.
     leadership: Mutex<Option<((u64, NodeId), u64)>>,
     /// The newest membership that was appended since startup.
     membership: Mutex<Option<Position>>,
@@ -54,6 +55,15 @@ impl CommitTracker {
         }
     }
 
+    /// Must be called before the entry `at` is acknowledged without being committed, so that later reads wait for it.
+    pub fn acknowledge_early(&self, at: Position) {
+        if let Some((newest, lowest)) = &mut *self.leadership.lock()
+            && *newest == (at.term, at.node)
+        {
+            *lowest = at.index.max(*lowest);
+        }
+    }
+
     /// Records a leader's commit index, before the entries of the same request are appended.
     pub fn leader_committed(&self, committed: u64) {
         self.leader_commit.fetch_max(committed + 1, Ordering::SeqCst);
@@ -84,7 +94,9 @@ impl CommitTracker {
     /// The index is valid only together with proof that no other leader had been elected when the read arrived.
     pub fn read_index(&self, term: u64, leader: NodeId) -> Option<u64> {
         match *self.leadership.lock() {
-            Some((newest, first)) if newest == (term, leader) => Some(self.announced.load(Ordering::SeqCst).max(first)),
+            Some((newest, lowest)) if newest == (term, leader) => {
+                Some(self.announced.load(Ordering::SeqCst).max(lowest))
+            }
             _ => None,
         }
     }
@@ -112,6 +124,19 @@ mod tests {
         assert_eq!(commits.read_index(4, NodeId(2)), None, "elected, but nothing appended yet");
         commits.appended(at(4, 2, 12));
         assert_eq!((commits.read_index(3, NodeId(2)), commits.read_index(4, NodeId(2))), (None, Some(12)));
+    }
+
+    #[test]
+    fn an_early_acknowledgement_raises_the_read_index_of_its_leadership_only() {
+        let commits = CommitTracker::default();
+        commits.appended(at(3, 2, 10));
+        commits.acknowledge_early(at(3, 2, 14));
+        commits.acknowledge_early(at(3, 2, 13));
+        assert_eq!(commits.read_index(3, NodeId(2)), Some(14));
+
+        commits.appended(at(5, 2, 12));
+        commits.acknowledge_early(at(3, 2, 15));
+        assert_eq!(commits.read_index(5, NodeId(2)), Some(12), "the later entries of term 3 were truncated");
     }
 
     #[test]

@@ -119,7 +119,7 @@ async fn freshen(
         (ReadMode::Session, Some(index)) if group.applied() >= index => Ok(()),
         (ReadMode::Session, Some(index)) => Box::pin(group.catch_up(index, deadline)).await,
         (ReadMode::Session, None) | (ReadMode::Strong, _) => {
-            group.wait_applied(group.read_index(deadline).await?, deadline).await
+            group.wait_applied(group.read_index_for(bucket, deadline).await?, deadline).await
         }
     }
 }

@@ -231,6 +231,54 @@ async fn a_leader_stops_answering_alone_while_the_others_confirm_only_heartbeats
 }
 
 #[tokio::test(start_paused = true)]
+async fn strong_reads_wait_for_a_write_that_only_the_leader_has_synced() {
+    let cluster = Cluster::start(3, NodeConfig::default()).await;
+    let bucket = cluster.create_bucket("photos").await.id;
+    cluster.put(bucket, "a/k", b"x").await;
+    let (at, group) = leader(&cluster, bucket);
+    for follower in (0..3).filter(|other| *other != at) {
+        cluster.disks[follower].set_speed(DiskSpeed { sync: Duration::from_millis(200), ..DiskSpeed::INSTANT });
+    }
+
+    for (reader, body) in [b"0", b"1", b"2"].into_iter().enumerate() {
+        let write = Write::Put(plain(bucket, "a/k", body));
+        let written = propose(&group, 100 + reader as u128, AckMode::Leader, write).await.unwrap();
+        assert_eq!(written.ack, AckMode::Leader);
+
+        let read = cluster.get(reader, bucket, "a/k", ReadMode::Strong).await.unwrap();
+        assert_eq!(read.as_deref(), Some(&body[..]), "node {reader}");
+        sleep(Duration::from_secs(1)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn followers_do_not_answer_without_the_leader_for_a_bucket_with_its_mode() {
+    let cluster = Cluster::start(3, NodeConfig::default()).await;
+    let bucket = cluster.create_bucket("photos").await;
+    let change = BucketChange::Tags(vec![(AckMode::TAG.to_owned(), "leader".to_owned())]);
+    cluster.ask(Request::Root(RootRequest::ChangeBucket { request: RequestId(9), name: bucket.name, change })).await;
+    cluster.put(bucket.id, "a/k", b"x").await;
+    sleep(Duration::from_secs(1)).await;
+    let (at, group) = leader(&cluster, bucket.id);
+
+    // The write reaches no follower until the links return.
+    cut_off(&cluster, at);
+    let written = propose(&group, 1, AckMode::Leader, Write::Put(plain(bucket.id, "a/k", b"y"))).await.unwrap();
+    assert_eq!(written.ack, AckMode::Leader);
+    let heal = async {
+        sleep(Duration::from_millis(100)).await;
+        (0..3).filter(|other| *other != at).for_each(|other| cluster.net.heal(&name(at), &name(other)));
+    };
+    let read = |reader| cluster.get(reader % 3, bucket.id, "a/k", ReadMode::Strong);
+    let (first, second, ()) = tokio::join!(read(at + 1), read(at + 2), heal);
+
+    for during in [first, second] {
+        assert!(during == Err(CallError::NotFresh) || during == Ok(Some(Bytes::from_static(b"y"))), "{during:?}");
+    }
+    assert_eq!(read(at + 1).await.unwrap().as_deref(), Some(&b"y"[..]));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_follower_names_the_leader_and_never_itself() {
     let cluster = Cluster::start(3, NodeConfig::default()).await;
     let bucket = cluster.create_bucket("photos").await.id;
