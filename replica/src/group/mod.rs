@@ -234,6 +234,12 @@ impl RaftGroup {
         self.wait_applied(index, deadline).await.map(|()| index)
     }
 
+    /// Like [`confirm`](Self::confirm), and includes the writes with `ack=leader` that no follower has received.
+    pub async fn confirm_with_leader(&self, deadline: Instant) -> Result<(), CallError> {
+        let index = self.read_index.ask(|| true, deadline).await?;
+        self.wait_applied(index, deadline).await
+    }
+
     /// Answers a read confirmation query from node `from`.
     pub(crate) async fn answer(&self, from: NodeId, question: &RoundQuery) -> RoundResponse {
         self.read_index.answer(from, question).await

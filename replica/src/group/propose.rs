@@ -115,6 +115,7 @@ impl RaftGroup {
                 biased;
                 // An entry that changes the bucket may have been appended in the meantime.
                 durable = &mut waiting.durable => if let Ok(index) = durable
+                    && self.leadership() == Ok(leadership)
                     && self.early.is_settled(*self.applied.borrow())
                     && self.takes_plain_writes(&place)
                     && !request.is_some_and(|request| request.is_of_client() && self.index.is_repeat(request, index))

@@ -43,7 +43,7 @@ pub async fn backup(handler: &Handler, request: BackupRequest, deadline: Instant
 async fn cut(handler: &Handler, group: GroupId, deadline: Instant) -> ServiceResponse {
     handler.divergence.check(group)?;
     let group = handler.member.group(group)?;
-    group.confirm(deadline).await?;
+    group.confirm_with_leader(deadline).await?;
     let frozen = group.index().snapshot();
     let index = frozen.applied().position.map_or(0, |position| position.index);
     // The iterator blocks, so it produces one bounded chunk at a time, and only as fast as the receiver reads.

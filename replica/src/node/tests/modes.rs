@@ -4,6 +4,7 @@ use super::*;
 use crate::file::DiskSpeed;
 use crate::group::{LEAD_MAX, Proposed, RaftGroup};
 use crate::index::command::{Command, CommandOutcome};
+use holdfast_wire::backup::BackupRequest;
 use holdfast_wire::bucket::{AckMode, Bucket, BucketState};
 use holdfast_wire::condition::{ETags, WriteCondition};
 use holdfast_wire::configuration::{BucketChange, Versioning};
@@ -82,6 +83,10 @@ fn leader(cluster: &Cluster, bucket: BucketId) -> (usize, Arc<RaftGroup>) {
 
 fn cut_off(cluster: &Cluster, at: usize) {
     (0..3).filter(|other| *other != at).for_each(|other| cluster.net.cut(&name(at), &name(other)));
+}
+
+fn reconnect(cluster: &Cluster, at: usize) {
+    (0..3).filter(|other| *other != at).for_each(|other| cluster.net.heal(&name(at), &name(other)));
 }
 
 async fn propose(group: &RaftGroup, request: u128, ack: AckMode, write: Write) -> Result<Proposed, CallError> {
@@ -267,7 +272,7 @@ async fn followers_do_not_answer_without_the_leader_for_a_bucket_with_its_mode()
     assert_eq!(written.ack, AckMode::Leader);
     let heal = async {
         sleep(Duration::from_millis(100)).await;
-        (0..3).filter(|other| *other != at).for_each(|other| cluster.net.heal(&name(at), &name(other)));
+        reconnect(&cluster, at);
     };
     let read = |reader| cluster.get(reader % 3, bucket.id, "a/k", ReadMode::Strong);
     let (first, second, ()) = tokio::join!(read(at + 1), read(at + 2), heal);
@@ -276,6 +281,35 @@ async fn followers_do_not_answer_without_the_leader_for_a_bucket_with_its_mode()
         assert!(during == Err(CallError::NotFresh) || during == Ok(Some(Bytes::from_static(b"y"))), "{during:?}");
     }
     assert_eq!(read(at + 1).await.unwrap().as_deref(), Some(&b"y"[..]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn followers_do_not_give_a_backup_rows_that_lack_an_acknowledged_write() {
+    let cluster = Cluster::start(3, NodeConfig::default()).await;
+    let bucket = cluster.create_bucket("photos").await.id;
+    cluster.put(bucket, "a/k", b"x").await;
+    sleep(Duration::from_secs(1)).await;
+    let (at, group) = leader(&cluster, bucket);
+
+    cut_off(&cluster, at);
+    let written = propose(&group, 1, AckMode::Leader, Write::Put(plain(bucket, "a/k", b"y"))).await.unwrap();
+    assert_eq!(written.ack, AckMode::Leader);
+    let heal = async {
+        sleep(Duration::from_millis(100)).await;
+        reconnect(&cluster, at);
+    };
+    let cut = async |follower: usize| {
+        let service = cluster.nodes[follower % 3].as_ref().unwrap().service();
+        let request = Request::Backup(BackupRequest::Cut { group: group.id() });
+        service.call(request, Body::empty()).await.map(|(response, _)| response)
+    };
+    let (first, second, ()) = tokio::join!(cut(at + 1), cut(at + 2), heal);
+
+    let has_write = |cut: &Response| matches!(cut, Response::Cut { index } if *index >= written.index);
+    for during in [first, second] {
+        assert!(during.as_ref().map_or_else(|error| *error == CallError::NotFresh, has_write), "{during:?}");
+    }
+    assert!(has_write(&cut(at + 1).await.unwrap()));
 }
 
 #[tokio::test(start_paused = true)]
